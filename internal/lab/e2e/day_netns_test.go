@@ -102,6 +102,9 @@ func newDay(t *testing.T, server dayServer, by manager) *day {
 		d.site, d.backend = s, startDayBackend(t, s.lab.Client(1))
 		return requestsOnly(func() error { return server.speaks.short(d.remote(), time.Second) })
 	}}
+	if r.prefersFirst = server.prefersFirst; server.onOwnerOnly {
+		r.redundant = d.stopsEnded
+	}
 	if server.inCloud {
 		r = d.inCloud(r)
 	}
@@ -141,13 +144,6 @@ func (d *day) findRoles() {
 	d.second = d.peerOf(d.first)
 }
 
-// reviveServices does what the operator of 0.4.0 must do after an interrupted stop, which leaves a proxy without listeners.
-func (d *day) reviveServices() {
-	for _, m := range d.pair {
-		must(d.t, d.enter(m, fmt.Sprintf("ss -Htl sport = %d | grep -q . || systemctl restart SERVICE", d.server.speaks.port())))
-	}
-}
-
 // live lets an episode happen, and returns what the clients saw until the site was whole again.
 func (d *day) live(e episode) experience {
 	d.findRoles()
@@ -170,9 +166,6 @@ func (d *day) live(e episode) experience {
 	incidents.Wait()
 	if err := errors.Join(errs...); err != nil {
 		d.t.Fatalf("%v: %v", e, err)
-	}
-	if d.manager == byPrevious && e.hasAnywhere(interruptStop) {
-		d.reviveServices()
 	}
 	d.awaitWhole()
 	time.Sleep(time.Second)

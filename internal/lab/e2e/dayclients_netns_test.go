@@ -69,7 +69,11 @@ func (d *day) clients() []dayClient {
 		on := d.programs[d.machine(r)]
 		virtual := dialer{from: on.host, local: on, to: documentedVIP, port: p.port()}
 		loopback := dialer{from: on.host, local: on, to: netip.MustParseAddr("127.0.0.1"), port: p.port()}
-		all = append(all, short("address from "+string(r), virtual, time.Second), short("127.0.0.1 on "+string(r), loopback, time.Second))
+		all = append(all, short("address from "+string(r), virtual, time.Second))
+		if d.server.onOwnerOnly {
+			continue
+		}
+		all = append(all, short("127.0.0.1 on "+string(r), loopback, time.Second))
 		long = append(long, stream("websocket to 127.0.0.1 on "+string(r), loopback))
 	}
 	if d.server.fewWorkers {

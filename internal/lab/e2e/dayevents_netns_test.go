@@ -59,13 +59,13 @@ var dayEvents = []*dayEvent{
 	reboot, pauseMachine, losePower, slowBackend, loseBackend, fillFrontend, testFailover,
 }
 
-// enter runs a command in which SERVICE and DAEMON stand for the site's units.
+// enter runs a command in which SERVICE and DAEMON stand for the site's units, and FILE for the daemon's file.
 func (d *day) enter(m *netlab.Machine, line string) error {
-	daemon := "raftvip"
+	daemon, file := "raftvip", ownFile
 	if d.manager == byKeepalived {
-		daemon = "keepalived"
+		daemon, file = "keepalived", keepalivedFile
 	}
-	_, err := m.Must(d.ctx, strings.NewReplacer("SERVICE", d.server.service, "DAEMON", daemon).Replace(line))
+	_, err := m.Must(d.ctx, strings.NewReplacer("SERVICE", d.server.service, "DAEMON", daemon, "FILE", file).Replace(line))
 	return err
 }
 

@@ -14,6 +14,10 @@ var (
 	editAndRestart = &dayEvent{"edit the addresses and restart", partMachine | partPeer, (*day).editAndRestart}
 	handDiskOver   = &dayEvent{"hand a disk over", partMachine | partPeer, (*day).handDiskOver}
 	restartBoth    = &dayEvent{"restart both daemons at once", partMachine | partPeer, (*day).restartBoth}
+	mistypeAddress = &dayEvent{"mistype the address and take it back", partMachine | partPeer, (*day).mistypeAddress}
+	renameInstance = &dayEvent{"rename the instance and take it back", partMachine | partPeer, (*day).renameInstance}
+	// failBack is a reboot whose return meets a slow stop on the peer.
+	failBack = &dayEvent{"reboot beside a slow stop", partMachine | partPeer, (*day).reboot}
 )
 
 // habits returns those that can happen to the server. A proxy drains its connections, and has no disk.
@@ -22,9 +26,9 @@ func (v dayServer) habits() []*dayEvent {
 	case !v.logs:
 		return nil
 	case v.speaks == web{}:
-		return []*dayEvent{editAndRestart, restartBoth}
+		return []*dayEvent{editAndRestart, restartBoth, mistypeAddress}
 	}
-	return []*dayEvent{editAndRestart, restartBoth, handDiskOver}
+	return []*dayEvent{editAndRestart, restartBoth, mistypeAddress, handDiskOver}
 }
 
 // dayHook logs each state, and records when its run has ended. A machine that has a disk needs time to stop.
@@ -54,13 +58,10 @@ func (d *day) demand(err error) error {
 
 // editAndRestart adds an address and removes it again, as an Ansible role does with one machine at a time.
 func (d *day) editAndRestart(first *netlab.Machine) error {
-	file, added := ownFile, d.lab.VIP4(20)
-	if d.manager == byKeepalived {
-		file = keepalivedFile
-	}
+	added := d.lab.VIP4(20)
 	apply := func(edit string, want int) error {
 		for _, m := range []*netlab.Machine{first, d.peerOf(first)} {
-			if err := d.enter(m, "sed -i '"+edit+"' "+file+" && systemctl restart DAEMON"); err != nil {
+			if err := d.enter(m, "sed -i '"+edit+"' FILE && systemctl restart DAEMON"); err != nil {
 				return err
 			}
 			time.Sleep(eventLasts)
@@ -72,6 +73,29 @@ func (d *day) editAndRestart(first *netlab.Machine) error {
 		return err
 	}
 	return errors.Join(apply(`/virtual_router_id/a virtual_ipaddress_excluded {\n`+added.String()+`/24\n}`, 1), apply("/_excluded/,/}/d", 0))
+}
+
+// mistypeAddress gives one machine a wrong address. The owner's daemon restarts before the operator notices.
+func (d *day) mistypeAddress(m *netlab.Machine) error {
+	err := d.enter(m, "sed -i 's,^ 192.0.2.10/, 192.0.2.19/,' FILE && systemctl restart DAEMON")
+	time.Sleep(2 * eventLasts)
+	err = errors.Join(err, stopDaemon.do(d, d.first))
+	time.Sleep(2 * eventLasts)
+	if lost := d.client.request(); lost != nil {
+		err = errors.Join(err, d.demand(fmt.Errorf("one wrong file has cost the address: %w", lost)))
+	}
+	return errors.Join(err, d.enter(m, "sed -i 's,^ 192.0.2.19/, 192.0.2.10/,' FILE && systemctl reload DAEMON"))
+}
+
+func (d *day) renameInstance(m *netlab.Machine) error {
+	const reload = " FILE && systemctl reload DAEMON"
+	return undone(2*eventLasts, "sed -i s/MAIN/MIAN/"+reload, "sed -i s/MIAN/MAIN/"+reload)(d, m)
+}
+
+// stopsEnded returns an error while a machine is still stopping the server.
+func (d *day) stopsEnded(*site) error {
+	const ended = "! systemctl is-active SERVICE | grep deactivating"
+	return errors.Join(d.enter(d.pair[0], ended), d.enter(d.pair[1], ended))
 }
 
 // handDiskOver stops the daemon of the owner, whichever machine was drawn.

@@ -122,12 +122,6 @@ var differences = []difference{{
 	},
 	costs: longPatience,
 }, {
-	name: "a failed check resets the connections, where 0.4.0 drains or stays",
-	applies: func(c comparison) bool {
-		return c.beside == byPrevious && c.server.checks && c.hasAnywhere(loseBackend, slowBackend, fillFrontend)
-	},
-	costs: slowRequest,
-}, {
 	name: "the address leaves before a stop, and meets a fault that no check sees",
 	applies: func(c comparison) bool {
 		return c.beside == byKeepalived && c.has(theOwner, stops...) && c.hasUnseenFault(theStandby)
@@ -144,21 +138,6 @@ var differences = []difference{{
 		return stays && c.has(theOwner, stops...) && c.hasUnseenFault(theOwner)
 	},
 	costs: backendLostFor,
-}, {
-	name: "a stop no longer waits when the peer fails, where 0.4.0 keeps a websocket open",
-	applies: func(c comparison) bool {
-		peerFails := c.has(theStandby, losePower) || c.has(theStandby, stops...)
-		stopEndsEarly := c.has(theOwner, stops...) && peerFails
-		return c.beside == byPrevious && c.client == "websocket" && stopEndsEarly
-	},
-	costs: eventLasts,
-}, {
-	name: "a stopping daemon drains for 3.6 s, where 0.4.0 keeps open connections from a failed peer for 25 s",
-	applies: func(c comparison) bool {
-		peerFails := c.has(theStandby, stopService) || c.hasUnseenFault(theStandby)
-		return c.beside == byPrevious && c.keepsConnection() && c.has(theOwner, stopDaemon, restartDaemon) && peerFails
-	},
-	costs: eventLasts,
 }}
 
 // A dayJudge compares the sites of one day.
@@ -172,7 +151,7 @@ func (j dayJudge) compare(e episode, ours, theirs experience, beside manager) er
 	var errs []error
 	for i, our := range ours.losses {
 		their := theirs.losses[i]
-		excess := our.unserved - their.unserved*5/4 - j.margin - 4*ours.stall
+		excess := our.unserved - their.unserved*5/4 - j.margin - j.forStalls(ours.stall)
 		onlyOursCut := our.cut && !their.cut
 		switch {
 		case !our.served || !their.served:
@@ -184,6 +163,10 @@ func (j dayJudge) compare(e episode, ours, theirs experience, beside manager) er
 	}
 	return errors.Join(errs...)
 }
+
+// forStalls returns what a stall of the test's machine adds to the margin. It may at most double it, or an
+// overloaded run would pass whatever happened.
+func (j dayJudge) forStalls(longest time.Duration) time.Duration { return min(4*longest, j.margin) }
 
 // excuse reports whether a deliberate difference explains a loss, and counts it.
 func (j dayJudge) excuse(c comparison, excess time.Duration) bool {
@@ -223,6 +206,16 @@ func TestJudgeOfTheOrdinaryDay(t *testing.T) {
 		err := j.compare(episode{{c.event, theOwner, 0}}, experience{losses: []loss{c.ours}}, experience{losses: []loss{c.theirs}}, byKeepalived)
 		if (err == nil) != c.passes || len(j.applied) != c.applied {
 			t.Errorf("%s: %v; differences %v", c.name, err, j.applied)
+		}
+	}
+}
+
+func TestStallExcusesNoLongOutage(t *testing.T) {
+	j, theirs := dayJudge{margin: dayMargin}, experience{losses: []loss{{served: true}}}
+	for unserved, passes := range map[time.Duration]bool{2 * dayMargin: true, 3 * dayMargin: false} {
+		ours := experience{losses: []loss{{served: true, unserved: unserved}}, stall: time.Minute}
+		if err := j.compare(nil, ours, theirs, byKeepalived); (err == nil) != passes {
+			t.Errorf("after %v without service: %v", unserved, err)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // daySessions is how many clients a server takes at once.
@@ -19,11 +20,18 @@ type dayServer struct {
 	checks, logs bool
 	// fewWorkers means that long requests would occupy it for good, so it gets only short ones.
 	fewWorkers bool
+	// prefersFirst means that lb1 has the higher priority.
+	prefersFirst bool
+	// onOwnerOnly means that hooks start and stop it, and that a stop takes slowStop.
+	onOwnerOnly bool
 	// inCloud means that a slow provider moves the address.
 	inCloud bool
 }
 
-const dayCheck = "http://127.0.0.1/"
+const (
+	dayCheck = "http://127.0.0.1/"
+	slowStop = 10 * time.Second
+)
 
 var (
 	haproxyServer = dayServer{name: "HAProxy", service: "haproxy", speaks: web{}, path: "/etc/haproxy/haproxy.cfg", file: fmt.Sprintf(`global
@@ -75,7 +83,8 @@ while True:
 )
 
 var dayServers = []dayServer{
-	haproxyServer, nginxServer, haproxyServer.checked(), nginxServer.checked(), redisServer.logging(), twoWorkers, haproxyServer.logging(), twoWorkers.checked(),
+	haproxyServer, nginxServer, haproxyServer.checked(), nginxServer.checked().preferring(), redisServer.logging(), twoWorkers,
+	haproxyServer.logging(), twoWorkers.checked(), nginxServer.logging().preferring(), twoWorkers.startedByHooks().preferring(),
 }
 
 func (v dayServer) checked() dayServer {
@@ -88,8 +97,21 @@ func (v dayServer) logging() dayServer {
 	return v
 }
 
+func (v dayServer) preferring() dayServer {
+	v.name, v.prefersFirst = v.name+", preferring lb1", true
+	return v
+}
+
+func (v dayServer) startedByHooks() dayServer {
+	v.name, v.onOwnerOnly = v.name+" that hooks start", true
+	return v
+}
+
 // events returns those that can happen to the server. Redis has no backend.
 func (v dayServer) events() []*dayEvent {
+	if v.onOwnerOnly { // nothing tracks it
+		return []*dayEvent{failBack, renameInstance, mistypeAddress, reloadDaemon, losePower}
+	}
 	return slices.DeleteFunc(slices.Concat(dayEvents, v.habits()), func(e *dayEvent) bool { return e == loseBackend && v.speaks == resp{} })
 }
 
@@ -99,12 +121,19 @@ func (v dayServer) setUp(s *site) {
 		must(s.t, m.WriteFile(dayHookPath, dayHook, 0o755))
 		must(s.t, m.WriteFile(v.path, v.file, 0o644))
 		must(s.t, m.WriteFile("/etc/systemd/system/"+v.service+".service.d/lab.conf", "[Unit]\nStartLimitIntervalSec=0\n", 0o644))
-		s.run(m, "systemctl enable --quiet --now "+v.service)
+		if v.onOwnerOnly {
+			must(s.t, m.WriteFile("/etc/systemd/system/"+v.service+".service.d/slow.conf", fmt.Sprintf("[Service]\nExecStopPost=/bin/sleep %v\n", slowStop), 0o644))
+		} else {
+			s.run(m, "systemctl enable --quiet --now "+v.service)
+		}
 	}
 	if s.manager == byKeepalived {
 		return
 	}
 	flags, script := "--service "+v.service, ""
+	if v.onOwnerOnly {
+		flags, script = "", v.script()
+	}
 	if hasFlag := strings.Contains(s.run(s.pair[0], "raftvip init --help"), "--check"); v.checks && hasFlag {
 		flags += " --check " + dayCheck
 	} else if v.checks {
@@ -113,32 +142,41 @@ func (v dayServer) setUp(s *site) {
 	if v.inCloud {
 		flags += " --cloud aws"
 	}
-	if script == "" && !v.logs {
+	if needsFile := script != "" || v.logs || v.prefersFirst; !needsFile {
 		s.found(s.pair, flags+" --vip 192.0.2.10/24")
 		return
 	}
-	for _, m := range s.pair {
-		must(s.t, m.WriteFile(ownFile, s.run(m, "cat "+ownFile)+v.vrrpFile(script), 0o640)) // it may point to the test's provider
+	for i, m := range s.pair {
+		must(s.t, m.WriteFile(ownFile, s.run(m, "cat "+ownFile)+v.vrrpFile(script, i), 0o640)) // it may point to the test's provider
 	}
 	s.found(s.pair, flags)
 }
 
 // script returns the lines of a vrrp_script that notices what raftvip's flags do.
 func (v dayServer) script() string {
+	if v.onOwnerOnly { // only the holder must pass
+		return `script "/bin/sh -c 'if ip -o address | grep -q 192.0.2.10/; then ss -Htl sport = 80 | grep -q .; fi'"` + "\n fall 3"
+	}
 	if v.checks {
 		return `script "/usr/bin/curl -fsS -o /dev/null --max-time 1 ` + dayCheck + "\"\n fall 2\n timeout 2"
 	}
 	return `script "/usr/bin/grep -qs . /sys/fs/cgroup/system.slice/` + v.service + `.service/cgroup.procs"` // pgrep for a unit
 }
 
-func (v dayServer) keepalived(*site, int) string { return v.vrrpFile(v.script()) }
+func (v dayServer) keepalived(_ *site, machine int) string { return v.vrrpFile(v.script(), machine) }
 
-// vrrpFile gives both machines the same priority, as the quick start does.
-func (v dayServer) vrrpFile(script string) string {
+// vrrpFile gives both machines the same priority, as the quick start does, unless the first is preferred.
+func (v dayServer) vrrpFile(script string, machine int) string {
 	file, instance := "global_defs {\n script_user root\n}\n", "interface eth0\n virtual_router_id 51\n virtual_ipaddress {\n 192.0.2.10/24\n }\n"
 	if script != "" {
 		file += "vrrp_script alive {\n " + script + "\n interval 1\n weight -20\n}\n"
 		instance += " track_script {\n alive\n }\n"
+	}
+	if v.prefersFirst {
+		instance += fmt.Sprintf(" priority %d\n", 110-10*machine)
+	}
+	if v.onOwnerOnly {
+		instance += fmt.Sprintf(" notify_master %q\n notify_backup %[2]q\n notify_fault %[2]q\n", "/usr/bin/systemctl start "+v.service, "/usr/bin/systemctl stop "+v.service)
 	}
 	if v.logs {
 		instance += " notify " + dayHookPath + "\n"
