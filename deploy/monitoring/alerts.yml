@@ -12,6 +12,14 @@ groups:
           summary: Clients are not served
           description: The first line of "raftvip status" says why, such as a service that is down on all nodes.
 
+      - alert: RaftvipAllDown
+        expr: max by (job) (up) == 0 and count by (job) (last_over_time(raftvip_build_info[1d]))
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus reaches no daemon of the cluster, so probably no node serves
+          description: Run "systemctl status raftvip" on each node. If the daemons run, check that Prometheus reaches metrics_listen.
+
       - alert: RaftvipNoOwner
         expr: max by (job, group) (raftvip_group_has_owner) == 0
         for: 15s
@@ -22,7 +30,7 @@ groups:
 
       - alert: RaftvipNoLeader
         # A stand-in of a pair serves without a leader.
-        expr: max by (job) (raftvip_cluster_has_leader) == 0 unless (max by (job) (raftvip_group_owner) == 1 and count by (job) (raftvip_tiebreak_ready{mode="lan"}))
+        expr: max by (job) (raftvip_cluster_has_leader) == 0 unless (max by (job) (raftvip_group_owner) == 1 and count by (job) (raftvip_tiebreak_ready{mode=~"lan|cloud"}))
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -38,7 +46,7 @@ groups:
           description: This must never happen. Run "raftvip doctor" on each node, and check that the Prometheus job covers only one cluster.
 
       - alert: RaftvipTiebreakNotReady
-        expr: min by (job) (raftvip_tiebreak_ready{mode=~"lan|register"}) == 0
+        expr: min by (job) (raftvip_tiebreak_ready{mode=~"lan|cloud|register"}) == 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -46,14 +54,16 @@ groups:
           description: '"raftvip tiebreak show" says why and what to do.'
 
       - alert: RaftvipQuorumNearlyLost
+        # The last line is a pair that has lost its owner. It has no leader that counts the voters.
         expr: |
           max by (job) (raftvip_cluster_voters_reachable) <= floor(max by (job) (raftvip_cluster_voters) / 2) + 1
             and max by (job) (raftvip_cluster_voters_reachable) < max by (job) (raftvip_cluster_voters)
+          or max by (job) (sum by (job, instance) (raftvip_member_alive)) == 1 and count by (job) (raftvip_tiebreak_ready)
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Only {{ $value }} voters are reachable; one more failure loses the quorum
-          description: Bring back or remove the unreachable voter before another fails. docs/operations.md "A node is gone for good".
+          description: Bring back or remove the unreachable voter before another fails. docs/operations.md "Replace a machine".
 
       - alert: RaftvipDiskNotWritable
         expr: min by (job, member) (raftvip_member_disk_writable) == 0

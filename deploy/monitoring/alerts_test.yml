@@ -97,6 +97,7 @@ tests:
     input_series:
       - {series: 'up{job="lb", instance="a"}', values: '1x10 0x30'}
       - {series: 'raftvip_build_info{job="lb", instance="a"}', values: '1x10 stale'}
+      - {series: 'up{job="lb", instance="peer"}', values: '1x40'}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 10m
@@ -254,6 +255,31 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 1m
         exp_samples: [{labels: 'ALERTS{alertname="RaftvipOutage", alertstate="firing", job="lb", severity="critical"}', value: 1}]
+
+  - name: all daemons are down, and so is a job without raftvip
+    interval: 15s
+    input_series:
+      - {series: 'up{job="lb", instance="a"}', values: '1 0x40'}
+      - {series: 'up{job="lb", instance="b"}', values: '1 0x40'}
+      - {series: 'raftvip_build_info{job="lb", instance="a"}', values: '1 stale'}
+      - {series: 'up{job="mail", instance="c"}', values: '0x40'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="RaftvipAllDown", job="lb"}', value: 1}]
+
+  - name: the owner of a cloud pair is dead, so no leader counts the voters
+    interval: 15s
+    input_series:
+      - {series: 'raftvip_cluster_has_leader{job="lb", instance="b"}', values: '0x40'}
+      - {series: 'raftvip_group_owner{job="lb", instance="b", group="default"}', values: '1x40'}
+      - {series: 'raftvip_tiebreak_ready{job="lb", instance="b", mode="cloud"}', values: '0x40'}
+      - {series: 'raftvip_member_alive{job="lb", instance="b", member="lb1"}', values: '0x40'}
+      - {series: 'raftvip_member_alive{job="lb", instance="b", member="lb2"}', values: '1x40'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 5m
+        exp_samples: [{labels: '{alertname="RaftvipQuorumNearlyLost"}', value: 1}]
 
   - name: a node of a pair stands in
     interval: 15s

@@ -125,3 +125,15 @@ func promtool(t *testing.T, args ...string) {
 		t.Errorf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 }
+
+func TestAlertsCiteHeadingsThatExist(t *testing.T) {
+	rules, err := os.ReadFile(monitoring + "alerts.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, cited := range regexp.MustCompile(`(docs/\S+\.md) "([^"]+)"`).FindAllStringSubmatch(string(rules), -1) {
+		if page, err := os.ReadFile(monitoring + "../../" + cited[1]); err != nil || !strings.Contains(string(page), "# "+cited[2]+"\n") {
+			t.Errorf("there is no %s (%v)", cited[0], err)
+		}
+	}
+}
