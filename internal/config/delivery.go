@@ -148,3 +148,15 @@ func (c *Config) leavesToProvider(by Announcer) bool {
 	}
 	return cmp.Or(c.CloudOf(by).Fencing, byDefault) == FencingProvider
 }
+
+// AnnounceLine returns the first line with an announcer that takes the place of the cluster's cloud, or the zero Pos.
+func (in *Instance) AnnounceLine() Pos {
+	for _, a := range slices.Concat([]Address{{}}, in.Addresses) {
+		for _, by := range in.AnnouncersOf(a) {
+			if by.written() {
+				return by.Pos
+			}
+		}
+	}
+	return Pos{}
+}

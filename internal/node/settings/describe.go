@@ -50,7 +50,7 @@ func (f Flag) describe(v View) api.Setting {
 	if f.resolved != nil {
 		value = f.resolved(v)
 	} else if line := f.overriddenBy(v.File); line != "" && set != "" {
-		notes = append(notes, "this node's file wins: it has "+line)
+		notes = append(notes, "this node's file wins: see "+line)
 	}
 	shown := cmp.Or(value.Is, f.unset)
 	if set != "" && set != shown {
@@ -66,16 +66,16 @@ func (v View) page() Value[string] { return v.node().Page() }
 
 func (v View) knock() Value[string] {
 	value := v.node().NoKnock()
-	return Value[string]{knockText(state.Settings{NoKnock: value.Is}), value.Source}
+	return Value[string]{Is: knockText(state.Settings{NoKnock: value.Is}), Source: value.Source}
 }
 
 // timeout also finds that of another node's file, because all nodes share one.
 func (v View) timeout() Value[string] {
 	value, shared := v.node().Timeout(), v.State.Heartbeat.Configured
 	if foreign := shared != 0 && shared != v.File.Raft.HeartbeatTimeout; foreign && value.Source != bySet {
-		return Value[string]{timeText(shared), "a node's file"}
+		return Value[string]{Is: timeText(shared), Source: "a node's file"}
 	}
-	return Value[string]{timeText(value.Is), value.Source}
+	return Value[string]{Is: timeText(value.Is), Source: value.Source}
 }
 
 // Drains returns the time for draining of each address.
@@ -100,7 +100,7 @@ func (v View) drain() Value[string] {
 	if all[0].Is != all[len(all)-1].Is {
 		all[0].Source += ", not for all addresses"
 	}
-	return Value[string]{timeText(all[0].Is), all[0].Source}
+	return Value[string]{Is: timeText(all[0].Is), Source: all[0].Source}
 }
 
 func pageAudience(address string) string {

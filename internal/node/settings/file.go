@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -9,17 +10,33 @@ import (
 
 // overriddenBy returns the first line of a file that wins over the setting, or "".
 func (f Flag) overriddenBy(file *config.Config) string {
-	for _, keyword := range f.keywords {
-		if pos, ok := file.Written["raft/"+keyword]; ok {
-			return fmt.Sprintf("%s at %s", keyword, pos)
-		}
-		for _, in := range file.Instances {
-			if pos := (Node{File: file}).lineOf(in.Name, keyword); pos.Line > 0 && in.Shared() {
-				return fmt.Sprintf("%s of instance %s at %s", keyword, in.Name, pos)
-			}
+	if f.filed != nil {
+		if line := f.filed(Node{File: file}); line != (config.Pos{}) {
+			return line.String()
 		}
 	}
 	return ""
+}
+
+// firstLine returns the first line that any of the cluster's instances has in the file, or the zero Pos.
+func (n Node) firstLine(of func(*config.Instance) config.Pos) (line config.Pos) {
+	for _, in := range n.File.Instances {
+		if in.Shared() {
+			line = cmp.Or(line, of(in))
+		}
+	}
+	return line
+}
+
+func (n Node) ownDrain() config.Pos {
+	return n.firstLine(func(in *config.Instance) config.Pos { return n.Drain(in, config.ByARP, nil).line })
+}
+
+// ownOrder finds a priority, which also outweighs the preference for another node, or a refusal to preempt.
+func (n Node) ownOrder() config.Pos {
+	return n.firstLine(func(in *config.Instance) config.Pos {
+		return cmp.Or(n.Preferred(n.Cluster.Prefer, []state.Instance{{Name: in.Name}}).line, n.lineOf(in.Name, "nopreempt"))
+	})
 }
 
 // Conflicts returns a warning for each part of a command that a node's file overrides or does not suit.
@@ -32,7 +49,7 @@ func Conflicts(c state.SetCommand, file *config.Config, node string) (warnings [
 	}
 	for _, f := range Flags {
 		if line := f.overriddenBy(file); line != "" && f.named(c) {
-			warnings = append(warnings, fmt.Sprintf("the file of %s wins over --%s: it has %s", node, f.Name, line))
+			warnings = append(warnings, fmt.Sprintf("the file of %s wins over --%s: see %s", node, f.Name, line))
 		}
 	}
 	return warnings

@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 )
 
@@ -27,8 +28,8 @@ const (
 // A Flag is one setting.
 type Flag struct {
 	Name, Usage string
-	// keywords are the lines of a file that win over the setting.
-	keywords []string
+	// filed, if not nil, returns the line of a file to which the setting resolves, or the zero Pos.
+	filed func(Node) config.Pos
 	// read puts a value into a command, and named reports whether a command has one. The empty text unsets.
 	read  func(c *state.SetCommand, text string) error
 	named func(state.SetCommand) bool
@@ -43,12 +44,14 @@ type Flag struct {
 
 // Flags are all settings, in the order in which they are shown.
 var Flags = []Flag{{
-	Name: "prefer", Usage: "keep the addresses on this `NODE` while it is healthy", keywords: []string{"priority", "nopreempt"},
+	Name: "prefer", Usage: "keep the addresses on this `NODE` while it is healthy",
+	filed: Node.ownOrder,
 	read:  func(c *state.SetCommand, text string) error { c.Prefer = &text; return nil },
 	named: func(c state.SetCommand) bool { return c.Prefer != nil },
 	text:  func(s state.Settings) string { return s.Prefer },
 }, {
-	Name: "drain", Usage: "let connections finish for this `TIME` after a planned move, or off", keywords: []string{"drain_connections"},
+	Name: "drain", Usage: "let connections finish for this `TIME` after a planned move, or off",
+	filed: Node.ownDrain,
 	read:  readDrain,
 	named: func(c state.SetCommand) bool { return c.Drain != nil },
 	text:  drainText, resolved: View.drain, unset: off,
@@ -63,18 +66,21 @@ var Flags = []Flag{{
 	named: func(c state.SetCommand) bool { return c.Require != nil },
 	text:  func(s state.Settings) string { return s.Require },
 }, {
-	Name: "knock", Usage: "whether the nodes test each other's service ports; `STATE` is on or off", keywords: []string{"knock"}, unset: "on",
+	Name: "knock", Usage: "whether the nodes test each other's service ports; `STATE` is on or off", unset: "on",
+	filed: func(n Node) config.Pos { return n.NoKnock().line },
 	read:  readKnock,
 	named: func(c state.SetCommand) bool { return c.NoKnock != nil },
 	text:  knockText, resolved: View.knock,
 }, {
-	Name: "status-page", Usage: "serve the status page and the metrics at `HOST:PORT`", keywords: []string{"metrics_listen"}, unset: off,
+	Name: "status-page", Usage: "serve the status page and the metrics at `HOST:PORT`", unset: off,
+	filed:  func(n Node) config.Pos { return n.Page().line },
 	read:   func(c *state.SetCommand, text string) error { c.StatusPage = unlessOff(text); return nil },
 	named:  func(c state.SetCommand) bool { return c.StatusPage != nil },
 	text:   func(s state.Settings) string { return s.StatusPage },
 	effect: pageAudience, resolved: View.page,
 }, timeout, {
-	Name: "cloud", Usage: "move the addresses through the API of this `PROVIDER`, such as aws or \"aws route TABLE\"", keywords: []string{"announce"}, unset: off,
+	Name: "cloud", Usage: "move the addresses through the API of this `PROVIDER`, such as aws or \"aws route TABLE\"", unset: off,
+	filed: func(n Node) config.Pos { return n.Cloud().line },
 	read:  readCloud,
 	named: func(c state.SetCommand) bool { return c.Cloud != nil },
 	text:  func(s state.Settings) string { return s.Cloud },
@@ -84,7 +90,8 @@ var Flags = []Flag{{
 }}
 
 var timeout = Flag{
-	Name: "timeout", Usage: "`TIME` after which a silent owner counts as failed, or auto", keywords: []string{"heartbeat_timeout"}, unset: auto,
+	Name: "timeout", Usage: "`TIME` after which a silent owner counts as failed, or auto", unset: auto,
+	filed: func(n Node) config.Pos { return n.Timeout().line },
 	read:  readTimeout,
 	named: func(c state.SetCommand) bool { return c.Timeout != nil },
 	text:  func(s state.Settings) string { return timeText(s.Timeout) }, resolved: View.timeout,

@@ -16,6 +16,7 @@ const byDefault, bySet = "default", "raftvip set"
 type Value[T comparable] struct {
 	Is     T
 	Source string
+	line   config.Pos // if that is the source
 }
 
 // resolve is the rule for all settings: a line of the file wins over "raftvip set", and that over the default.
@@ -24,11 +25,11 @@ func resolve[T comparable](line config.Pos, filed, set, fallback T) Value[T] {
 	var unset T
 	switch {
 	case line != config.Pos{}:
-		return Value[T]{filed, line.String()}
+		return Value[T]{filed, line.String(), line}
 	case set != unset:
-		return Value[T]{set, bySet}
+		return Value[T]{Is: set, Source: bySet}
 	}
-	return Value[T]{fallback, byDefault}
+	return Value[T]{Is: fallback, Source: byDefault}
 }
 
 // A Node resolves the settings of one node. The daemon acts on its results, and the commands print them.
@@ -72,6 +73,11 @@ func (n Node) Preferred(name string, group []state.Instance) Value[bool] {
 	return resolve(line, false, n.Cluster.Prefer == name, false)
 }
 
+// Cloud returns the cluster's provider, or "" if the file has its own announcer for some address.
+func (n Node) Cloud() Value[string] {
+	return resolve(n.firstLine((*config.Instance).AnnounceLine), "", n.Cluster.Cloud, "")
+}
+
 // proxyDrain is as long as the stop of a tracked service waits for its connections.
 const proxyDrain = 25 * time.Second
 
@@ -88,11 +94,12 @@ func (n Node) Drain(in *config.Instance, by config.Delivery, services []string) 
 	}
 	switch inCloud := by == config.ByCloud || by == config.ByProvider; {
 	case in.DrainWritten:
-		return Value[time.Duration]{in.DrainConnections, n.lineOf(in.Name, "drain_connections").String()}
+		line := n.lineOf(in.Name, "drain_connections")
+		return Value[time.Duration]{in.DrainConnections, line.String(), line}
 	case n.Cluster.NoDrain:
-		return Value[time.Duration]{0, bySet}
+		return Value[time.Duration]{Source: bySet}
 	case inCloud || in.DrainObstacle() != "":
-		return Value[time.Duration]{0, "only ARP allows draining"}
+		return Value[time.Duration]{Source: "only ARP allows draining"}
 	}
 	return resolve(config.Pos{}, 0, n.Cluster.Drain, fallback)
 }
