@@ -21,4 +21,41 @@ type Hook struct {
 	// Result is the outcome as text. Output is the last line that the command wrote.
 	Result string `json:"result,omitempty"`
 	Output string `json:"output,omitempty"`
+	// Retry is true while the command runs again after a failure. Result and Output are then those of that failure.
+	Retry bool `json:"retry,omitempty"`
 }
+
+// Failed reports whether the last run that has ended was a failure. A retry changes that only by its success.
+func (h Hook) Failed() bool {
+	succeeded := h.Exited && h.Status == 0
+	return h.Retry || !h.Running && !succeeded
+}
+
+// A MasterHook is an instance or sync group of an owner whose commands for MASTER have not succeeded.
+type MasterHook struct {
+	Name string `json:"name"`
+	// Group is its ownership group.
+	Group string `json:"group,omitempty"`
+	// Hook is the keyword of the command.
+	Hook string `json:"hook"`
+	// Phase is "starting", "waiting", "running", "endless", "retrying" or "failed".
+	Phase HookPhase `json:"phase"`
+	// Result and Output describe a failure.
+	Result string `json:"result,omitempty"`
+	Output string `json:"output,omitempty"`
+}
+
+// A HookPhase says how far the commands of a takeover have come.
+type HookPhase string
+
+const (
+	// HookStarting covers the first moments, which are no cause for an alarm.
+	HookStarting HookPhase = "starting"
+	// HookWaiting is a command that waits for earlier hooks, of this node or of the previous owner.
+	HookWaiting HookPhase = "waiting"
+	HookRunning HookPhase = "running"
+	// HookEndless is a command that has run for so long that it may be the service itself.
+	HookEndless  HookPhase = "endless"
+	HookRetrying HookPhase = "retrying"
+	HookFailed   HookPhase = "failed"
+)

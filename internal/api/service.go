@@ -90,6 +90,9 @@ func (s Service) Failed() bool {
 	return s.State == ServiceDown && slices.Contains([]ServiceCause{ServiceCrashed, ServiceHung, ServiceFailed}, s.Cause)
 }
 
+// AwaitsMove reports whether the service is being stopped on purpose. It then serves until the addresses have left.
+func (s Service) AwaitsMove() bool { return s.Cause == ServiceStopped || s.Cause == ServiceShutDown }
+
 // WhatHappened describes the Cause for the history.
 func (s Service) WhatHappened() string {
 	if s.IsCheck() {

@@ -258,6 +258,8 @@ type Node struct {
 	Connections Connections `json:"connections,omitzero"`
 	// Announcers is the state of the node's announcers, as the node reports it.
 	Announcers []Announcer `json:"announcers,omitempty"`
+	// MasterHooks lists the commands of its takeovers that have not succeeded.
+	MasterHooks []MasterHook `json:"master_hooks,omitempty"`
 	// Arithmetic shows how the priority is calculated, such as "107 = 101 + 6 chk_lb". It is "" if
 	// there are several groups; see GroupNode.
 	Arithmetic string                 `json:"arithmetic"`
@@ -437,6 +439,9 @@ type Move struct {
 	// Outage marks an entry in which not the quorum was lost, but the service on the owner From. Loss is true as well,
 	// because the owner did not change. Seq is 0 until the outage is over and all nodes have the entry.
 	Outage bool `json:"outage,omitempty"`
+	// VRRP marks a move to or from a VRRP router outside the cluster, which From or To names by its address.
+	// Loss is true as well, because the owner within the cluster did not change.
+	VRRP bool `json:"vrrp,omitempty"`
 }
 
 // VIP is one address of the replicated state.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/netip"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/check"
 )
@@ -21,6 +22,8 @@ type VirtualRouter struct {
 	// router takes the place of the last. Both are for the hooks.
 	Period     uint64 `json:"-"`
 	Continuing bool   `json:"-"`
+	// MasterDown is the longest silence of LastMaster before this node takes over. It is for the history.
+	MasterDown time.Duration `json:"-"`
 	// Losses counts how often the instance stopped being master on this node. Claims counts how
 	// often it heard another master of lower priority while it was master.
 	Losses uint64 `json:"losses"`
@@ -38,6 +41,8 @@ type VirtualRouter struct {
 	Destinations []netip.Addr `json:"destinations,omitempty"`
 	// Master is the VRRP master, if that is another router.
 	Master *VRRPMaster `json:"master,omitempty"`
+	// LastMaster is the last other router that a hybrid instance has heard as master since the daemon started.
+	LastMaster *VRRPMaster `json:"last_master,omitempty"`
 	// Sent and NotSent count advertisements, once for each destination.
 	Sent    uint64 `json:"sent"`
 	NotSent uint64 `json:"not_sent"`

@@ -98,6 +98,7 @@ type status struct {
 	detail string
 	output string
 	since  time.Time
+	passed time.Time // as Term.LastPassed
 	// stale says why there is no newer result, or is "".
 	stale string
 }
@@ -144,7 +145,7 @@ func evaluate(in *config.Instance, scripts map[string]status, trackers map[track
 	add := func(kind, name string, weight int, reverse bool, s status) {
 		r.Terms = append(r.Terms, Term{
 			Kind: kind, Name: name, Weight: weight, Reverse: reverse, Value: s.value,
-			Known: s.known, OK: s.ok, Detail: s.detail, Output: s.output, Since: s.since, Stale: s.stale,
+			Known: s.known, OK: s.ok, Detail: s.detail, Output: s.output, Since: s.since, LastPassed: s.passed, Stale: s.stale,
 		})
 	}
 	own := in.Interface != "" && !in.DontTrackPrimary

@@ -49,6 +49,8 @@ type Term struct {
 	// Since is when OK last changed or, before the first result, when the wait began. It is
 	// wall-clock time, for display only.
 	Since time.Time `json:"since,omitzero"`
+	// LastPassed is when a script that fails last started a successful run. It is for display too.
+	LastPassed time.Time `json:"last_passed,omitzero"`
 }
 
 // Failing reports whether the tracker is known to be in its worse state.

@@ -54,6 +54,7 @@ type worker struct {
 	run       script.Process // nil: none is running
 	startedAt time.Time      // of run
 	limitAt   time.Time      // when limit shall fire
+	passedAt  time.Time      // when the last successful run started
 	// ending: the run was sent SIGTERM. ignore: its outcome no longer matters.
 	ending bool
 	ignore bool
@@ -283,6 +284,9 @@ func (w *worker) result(out script.Outcome) {
 	if beginsToFail := w.count.ok && !out.OK; beginsToFail && w.excuses.covers(w.cmd.script, w.startedAt) {
 		return
 	}
+	if out.OK {
+		w.passedAt = w.startedAt.Round(0)
+	}
 	changed := w.count.add(out.OK)
 	if out.OK != w.count.ok {
 		return // more consecutive results are needed to change the state
@@ -291,11 +295,12 @@ func (w *worker) result(out script.Outcome) {
 		return // only the output may differ, which is not worth a report
 	}
 	if changed {
-		w.state.since = time.Now().Round(0)
+		w.state.since, w.state.passed = time.Now().Round(0), time.Time{}
 		msg := fmt.Sprintf("VRRP_Script(%s) %s", w.name, out.Text)
 		if out.OK {
 			w.log.Info(msg, "script", w.name)
 		} else {
+			w.state.passed = w.passedAt
 			w.log.Warn(msg, "script", w.name, "output", out.Output)
 		}
 	}

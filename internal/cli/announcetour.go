@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 // tourPoll is how often a tour asks whether the address has arrived.
@@ -150,7 +151,7 @@ func (t *tour) visit(ctx context.Context, step *tourStep, home bool) error {
 		return err
 	}
 	var moved api.TransferResult
-	request := api.TransferRequest{Group: t.group, Node: step.Node, Reason: "announce test", Preemptible: home}
+	request := api.TransferRequest{Group: t.group, Node: step.Node, Reason: cause.AnnounceTest.Text(), Preemptible: home}
 	if err := t.g.client().Call(ctx, api.PathTransfer, request, &moved); err != nil {
 		return err
 	}

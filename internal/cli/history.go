@@ -90,7 +90,7 @@ func printHistory(w io.Writer, moves []api.Move, withGroup bool) {
 		why, more := splitReason(m.Reason)
 		details = append(details, more)
 		row := []string{
-			display.TimeMillis(m.At), ownerChange(m), gapText(m), why,
+			display.TimeMillis(m.At), ownerChange(m), gapText(m) + delayText(m), why,
 		}
 		if withGroup {
 			row = append([]string{m.Group}, row...)
@@ -151,7 +151,7 @@ func ownerChange(m api.Move) string {
 	switch {
 	case m.Outage:
 		return m.From
-	case m.Loss:
+	case m.Loss && !m.VRRP:
 		return "-"
 	case m.From == "", m.From == m.To:
 		return cmp.Or(m.To, "nobody")
@@ -176,4 +176,12 @@ func gapText(m api.Move) string {
 		return most
 	}
 	return least + " to " + most
+}
+
+// delayText is the time beside the gap in which clients may have waited too. The reason has its parts.
+func delayText(m api.Move) string {
+	if sum := m.Failing + max(m.Hooks, m.Delivery); sum > 0 {
+		return " (+" + seconds(sum) + ")"
+	}
+	return ""
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 func printStatus(w io.Writer, st api.Status, asJSON, verbose bool) error {
@@ -59,7 +60,7 @@ func printSummary(w io.Writer, st api.Status) {
 		fmt.Fprintln(w, noAddresses)
 	} else if len(g) == 1 && g[0].Takeover != nil {
 		m := g[0].Takeover
-		fmt.Fprintf(w, "owner     %s since %s\nwhy       %s\n", m.To, display.Time(m.At), wrapValue(display.Line(m.Reason)))
+		fmt.Fprintf(w, "owner     %s since %s\nwhy       %s\n", m.To, display.Time(m.At), wrapValue(pastReason(m.Reason)))
 	}
 	cluster := votersText(st.Cluster)
 	if t := st.Tiebreak; t != nil {
@@ -77,6 +78,14 @@ func printSummary(w io.Writer, st api.Status) {
 		printConfig(w, c)
 	}
 	fmt.Fprintln(w, "details   raftvip status --verbose")
+}
+
+// pastReason keeps the reason of a move, such as "service haproxy is down on lb2", from reading as the present.
+func pastReason(reason string) string {
+	if cause.Of(reason) == cause.First {
+		return display.Line(reason)
+	}
+	return "at that move: " + display.Line(reason)
 }
 
 // wrapValue breaks the text after a label between words, so that the summary stays within 80 columns.
@@ -326,12 +335,20 @@ func printNodes(w io.Writer, st api.Status) {
 		}
 		for _, in := range n.Checks {
 			for _, t := range in.Terms {
-				if t.Broken() && (n.Owner || !strings.Contains(n.Why, t.Name)) { // or the table has it
+				inTable, lacksRole := !n.Owner && strings.Contains(n.Why, t.Name), t.SelectsOwner && t.Failing()
+				if t.Broken() && !inTable || lacksRole && n.Alive && isUnowned(st.Groups, in.Name) {
 					fmt.Fprintf(w, "%s: %s %s %s\n", n.Name, t.Kind, t.Name, display.Line(t.Detail))
 				}
 			}
 		}
 	}
+}
+
+// isUnowned reports whether no known node serves an instance.
+func isUnowned(groups []api.Group, instance string) bool {
+	return slices.ContainsFunc(groups, func(g api.Group) bool {
+		return g.Owner == "" && slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return a.Instance == instance })
+	})
 }
 
 // awayState is nodeState for the silent node of a pair, whose last report is out of date.
@@ -469,7 +486,10 @@ func printHooks(w io.Writer, hooks []api.Hook) {
 	var rows [][]string
 	for _, h := range hooks {
 		took, result := seconds(h.Took), h.Result
-		if h.Running {
+		switch {
+		case h.Retry:
+			took, result = "-", "is running again; it "+result
+		case h.Running:
 			took, result = "-", "is running"
 		}
 		if h.Output != "" {

@@ -132,7 +132,7 @@ func (d *Daemon) describe(h *health.NodeReport) {
 		h.NoKnock, h.Knocks = settings.Node{Cluster: d.node.Known().Settings, File: d.file.Config()}.NoKnock().Is, d.knocker.Results()
 	}
 	h.Drift, h.OnlyInFile, h.ConfigError = d.file.LastDrift(), d.file.OnlyInFile(), d.file.NotInForce()
-	h.Announcers = d.observers.Announcers.Status()
+	h.Announcers, h.MasterHooks = d.observers.Announcers.Status(), d.observers.Hooks.MasterHooks()
 	h.Connections = d.connections.Status()
 	if d.kernel.Guard != nil {
 		h.Guard, h.Dropping = string(d.kernel.Guard.Kind()), d.kernel.KeepsDropping()

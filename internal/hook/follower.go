@@ -48,9 +48,10 @@ type follower struct {
 	wake     chan struct{} // cap 1
 	ended    chan struct{} // closed when it runs nothing more
 
-	mu      sync.Mutex
-	initial Present // the first state
-	now     Present
+	mu       sync.Mutex
+	initial  Present // the first state
+	now      Present
+	progress progress // of now
 	// watch, if not nil, is called with each new state.
 	watch func(Present)
 }
@@ -67,6 +68,9 @@ func (f *follower) update(now Present) {
 	f.mu.Lock()
 	old := f.now
 	f.now = now
+	if !f.progress.of.is(now) {
+		f.progress = progress{of: done{}.in(now), entered: time.Now(), failures: make(map[string]script.Result)}
+	}
 	if f.initial.State == Unknown {
 		f.initial = now
 	}
@@ -170,6 +174,7 @@ func (f *follower) follow(running, ctx, final context.Context) {
 				all = false
 			}
 		}
+		f.advance(now, func(p *progress) { p.complete = p.complete || all && !newer })
 		ended()
 		if now.State != Master && !newer {
 			f.order.setHolds(f, false)
@@ -212,10 +217,12 @@ func (f *follower) run(ctx context.Context, now Present, c call, overdue func())
 		defer time.AfterFunc(outdatedAfter, overdue).Stop()
 	}
 	entry := api.Hook{Kind: now.Kind, Name: now.Name, Hook: c.hook.Keyword, State: string(now.State)}
+	f.advance(now, func(p *progress) { p.begin(&entry) })
 	r, took := f.record.run(ctx, f.runner, entry, script.Command{
 		Argv: append(c.hook.Argv[:len(c.hook.Argv):len(c.hook.Argv)], c.words...), User: c.hook.User, Group: c.hook.Group,
 		Policy: file.Global.ScriptPolicy(), Env: environment(now, f.record.before(now.Subject)), Timeout: file.Raft.HookTimeout,
 	})
+	f.advance(now, func(p *progress) { p.end(entry.Hook, r) })
 	ended = r.Exited && r.Status != exitTempFail
 	attrs := []any{"hook", c.hook.Keyword, strings.ToLower(now.Kind), now.Name, "state", now.State, "took", took.Round(time.Millisecond)}
 	switch {

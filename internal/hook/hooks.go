@@ -56,13 +56,15 @@ type Hooks struct {
 	woken       chan struct{} // cap 1
 	transitions transitions
 
-	// Only Run uses the fields below.
-	known     map[Subject]Present
+	mu        sync.Mutex // Run needs it only to change followers
 	followers map[Subject]*follower
-	running   sync.WaitGroup // followers
-	pipes     []*pipe
-	mailer    *mailer
-	unsaid    bool // an instance has changed its state since the last Say
+
+	// Only Run uses the fields below.
+	known   map[Subject]Present
+	running sync.WaitGroup // followers
+	pipes   []*pipe
+	mailer  *mailer
+	unsaid  bool // an instance has changed its state since the last Say
 }
 
 // New makes the hooks of a node. Nothing is run before Run.
@@ -168,7 +170,9 @@ func (h *Hooks) notifyChanges(running, ordinary, final context.Context, file *co
 		if _, known := h.known[p.Subject]; !known {
 			before := h.predecessors(p, removed)
 			f := newFollower(h)
+			h.mu.Lock()
 			h.followers[p.Subject], h.known[p.Subject] = f, Present{Subject: p.Subject}
+			h.mu.Unlock()
 			h.running.Go(func() {
 				defer close(f.ended)
 				for _, earlier := range before {

@@ -59,7 +59,8 @@ func openRecord(path string, log *slog.Logger) *record {
 	}
 	for i, run := range r.content.Runs {
 		if run.Running {
-			r.content.Runs[i].Running, r.content.Runs[i].Result = false, "was interrupted when the daemon stopped"
+			run.Running, run.Retry, run.Result = false, false, "was interrupted when the daemon stopped"
+			r.content.Runs[i] = run
 		}
 	}
 	return r
@@ -130,7 +131,7 @@ func (r *record) run(ctx context.Context, runner Runner, entry api.Hook, c scrip
 	r.ran(entry)
 	result := runner.Run(ctx, c)
 	took := time.Since(begun)
-	entry.Running, entry.Took = false, took.Seconds()
+	entry.Running, entry.Retry, entry.Took = false, false, took.Seconds()
 	entry.Exited, entry.Status, entry.Result, entry.Output = result.Exited, result.Status, result.Text, lastLine(result.Output)
 	r.ran(entry)
 	return result, took

@@ -29,8 +29,11 @@ func (o *Owner) depart(ctx context.Context, to string) (_ context.Context, done 
 
 // brokenSelf reports whether n is this node and has a fault that no operator has asked for.
 func brokenSelf(n policy.Node) bool {
-	return n.Self && (n.Coverage.Missing > 0 || slices.ContainsFunc(n.Faults, func(f string) bool { return f != policy.Stopping && f != Leaving }))
+	return n.Self && (n.Coverage.Missing > 0 || slices.ContainsFunc(n.Faults, func(f string) bool { return !IsDeparture(f) }))
 }
 
 // isUnfit reports whether a node must not own for now.
 func isUnfit(n policy.Node) bool { return n.Drained || len(n.Faults) > 0 }
+
+// IsDeparture reports whether an entry of View.Faults only says that the node stops or leaves.
+func IsDeparture(fault string) bool { return fault == policy.Stopping || fault == Leaving }

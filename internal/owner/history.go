@@ -151,8 +151,10 @@ func (t takeover) summarize() summary {
 		a.reason = cause.StandIn.Text() + ": the peer did not respond, and did not serve"
 		return a
 	case planned && releasedByOwner:
-		a.gap = t.arrived - t.releasedAt
-		a.least = a.gap
+		if !recordedNoOwner { // otherwise the addresses were silent long before the hand-over
+			a.gap = t.arrived - t.releasedAt
+			a.least = a.gap
+		}
 		a.reason = t.release.Reason
 		return a
 	case planned:
@@ -189,6 +191,18 @@ func (t takeover) summarize() summary {
 		a.reason = strings.TrimSuffix(back+"; "+a.reason, "; ")
 	}
 	return a
+}
+
+// withFailing adds to a reason for how long its failure had lasted, if that is notable and fits.
+func withFailing(reason string, lasted time.Duration) string {
+	const notable = 100 * time.Millisecond
+	if lasted < notable {
+		return reason
+	}
+	if longer := reason + "; " + cause.Failing.Clause(lasted); len(longer) <= state.MaxText {
+		return longer
+	}
+	return reason
 }
 
 // NameOf returns the display name of a node, including a node that has been removed.

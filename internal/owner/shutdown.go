@@ -36,8 +36,6 @@ func (o *Owner) TakeNothing() {
 	o.Wake()
 }
 
-func isStopping(n policy.Node) bool { return slices.Contains(n.Faults, policy.Stopping) }
-
 // shutdown releases the addresses and hands over, so that other nodes need not wait for the lease
 // to expire.
 func (o *Owner) shutdown() {
@@ -83,7 +81,7 @@ func (o *Owner) handOverToAny(ctx context.Context, s *state.State) (to string, e
 	if err != nil {
 		o.cfg.Log.Warn("stopping with no eligible successor; the addresses are down until this node returns", "reason", err)
 		// No node is eligible to own, but one can lead in the meantime.
-		to = anyVoter(slices.DeleteFunc(slices.Clone(nodes), isStopping))
+		to = anyVoter(slices.DeleteFunc(slices.Clone(nodes), policy.Node.IsStopping))
 		if to == "" {
 			return "", err
 		}

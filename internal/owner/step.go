@@ -44,7 +44,7 @@ func (o *Owner) step(ctx context.Context) time.Duration {
 	case o.lapse.active() && withoutLease(it.ownInputs) != "":
 		o.awaitLease(&it)
 	default:
-		o.becomeStandby(why, it.placed.Addresses, it.placed.Schedule, it.standing)
+		o.becomeStandby(why, o.failingFor(&it), it.placed.Addresses, it.placed.Schedule, it.standing)
 	}
 	o.publish(&it, why)
 	return max(it.next, time.Millisecond)
@@ -123,7 +123,7 @@ func (o *Owner) planHandover(it *iteration) {
 }
 
 func (o *Owner) handOverByPolicy(ctx context.Context, it *iteration) {
-	if err := o.handOver(ctx, it.decision.To, it.decision.Reason, false); err != nil {
+	if err := o.handOver(ctx, it.decision.To, withFailing(it.decision.Reason, o.failingFor(it)), false); err != nil {
 		o.cfg.Log.Warn("cannot hand over", "reason", it.decision.Reason, "error", err)
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/lease"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -79,6 +80,9 @@ func (o *Owner) recordTakeover(term uint64) {
 		o.cfg.Log.Error("not all addresses are up", "term", term, "up", coverage.Wanted-coverage.Missing, "wanted", coverage.Wanted, "reason", coverage.Reason)
 	}
 	if o.monitor.deliveredLater {
+		if cause.Of(entry.reason).Kind() == cause.Failure {
+			entry.reason = withFailing(entry.reason, entry.gap)
+		}
 		entry.gap, entry.least = 0, 0
 	}
 	move := state.Move{
@@ -91,6 +95,14 @@ func (o *Owner) recordTakeover(term uint64) {
 		return
 	}
 	o.cfg.Record(move)
+}
+
+// failingFor returns how long this node can have owned with the failure for which it gives up, or 0.
+func (o *Owner) failingFor(it *iteration) time.Duration {
+	if it.was != owning || it.self.LastWorked.IsZero() || !it.decision.ByFailure() {
+		return 0
+	}
+	return min(time.Since(it.self.LastWorked), it.now-o.periods.began)
 }
 
 // lastUp returns when the last address came up, or now if none has since began. The loop learns of
@@ -130,8 +142,8 @@ func (o *Owner) explain(s *state.State, term uint64) summary {
 }
 
 // becomeStandby silences the addresses at once and has them deleted. VRRP resigns, unless another
-// member takes over.
-func (o *Owner) becomeStandby(why string, addrs []vip.Address, schedule vip.Schedule, standing group.Standing) {
+// member takes over. failing is for the history.
+func (o *Owner) becomeStandby(why string, failing time.Duration, addrs []vip.Address, schedule vip.Schedule, standing group.Standing) {
 	if o.state == owning {
 		o.beginLapse(why)
 	}
@@ -139,7 +151,7 @@ func (o *Owner) becomeStandby(why string, addrs []vip.Address, schedule vip.Sche
 		o.endLapse(why)
 		if s := o.standing(); s.Leading && s.LeaseUntil > o.cfg.Now() {
 			// This node is still the leader, so only it can record that the group has no owner.
-			o.cfg.Record(state.Move{Group: o.cfg.Name, Term: s.Term, From: o.cfg.Members.Self().Name, Reason: why})
+			o.cfg.Record(state.Move{Group: o.cfg.Name, Term: s.Term, From: o.cfg.Members.Self().Name, Reason: withFailing(why, failing)})
 		}
 	}
 	o.cfg.Keeper.Set(vip.Wanted{Own: false, Addresses: addrs, Schedule: schedule})

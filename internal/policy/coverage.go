@@ -3,6 +3,8 @@ package policy
 import (
 	"fmt"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 // A Coverage is how many of the group's addresses a node has up as the owner or, if it
@@ -18,21 +20,18 @@ type Coverage struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// has says in words what the node has up now; can says what it could put up.
-func (t Coverage) has() string {
-	return fmt.Sprintf("has %d of %d addresses up (%s)", t.Wanted-t.Missing, t.Wanted, t.Reason)
-}
-
+// can says in words what the node could put up.
 func (t Coverage) can() string {
 	return fmt.Sprintf("can add %d of %d addresses (%s)", t.Wanted-t.Missing, t.Wanted, t.Reason)
 }
 
-// asOf is has for an owner and can for others.
-func (t Coverage) asOf(owning bool) string {
+// whyShort says which addresses the node lacks or would lack, as the reason of a move.
+func (n Node) whyShort(owning bool) string {
+	why, t := cause.CannotAdd, n.Coverage
 	if owning {
-		return t.has()
+		why = cause.AddressesDown
 	}
-	return t.can()
+	return why.Text(n.name(), fmt.Sprint(t.Wanted-t.Missing), fmt.Sprint(t.Wanted)) + " (" + t.Reason + ")"
 }
 
 // String says in words what the node could put up, "" if nothing is missing.

@@ -41,6 +41,7 @@ func TestOwnerWithMissingAddressesHandsOver(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			s, _ := Step(State{}, 5*sec, "a", !tt.idle, nil)
 			_, d := Step(s, time.Hour, "a", !tt.idle, tt.nodes)
+			requireCause(t, d)
 			if d.Transfer != (tt.transfer != "") || d.To != tt.transfer || d.Release || d.Reason != tt.reason {
 				t.Errorf("got  %+v\nwant transfer to %q, reason %q", d, tt.transfer, tt.reason)
 			}

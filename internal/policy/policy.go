@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 // MaxReportAge is the age above which a node's report is not believed: three
@@ -50,6 +52,8 @@ type Node struct {
 	Coverage Coverage
 	// Failures are its health signals that fail, in a fixed order.
 	Failures Failures
+	// LastWorked is when the newest of them was last seen to pass, by the node's wall clock, or zero. It is only for the history.
+	LastWorked time.Time
 	// JustStarted names a service or check that has only just begun to work, or is "".
 	JustStarted string
 	// Degraded: some weighted check of it fails and lowers its priority. It does
@@ -115,8 +119,12 @@ func (n Node) name() string {
 	return n.ID
 }
 
-// Stopping is the fault that a node reports while its daemon stops.
+// Stopping is the fault that a node reports while its daemon stops. The sentence is protocol:
+// members of every version compare it, so it must never change.
 const Stopping = "it is stopping"
+
+// IsStopping reports whether the node's daemon stops.
+func (n Node) IsStopping() bool { return slices.Contains(n.Faults, Stopping) }
 
 // barred returns why the node must not own an address whatever the others do,
 // or "". Such a node gives up its addresses even if nobody else can take them.
@@ -126,7 +134,7 @@ func (n Node) barred() string {
 		return "is a witness"
 	case n.Drained:
 		return "is drained"
-	case slices.Contains(n.Faults, Stopping):
+	case n.IsStopping():
 		return "is stopping"
 	case len(n.Faults) > 0:
 		return "is in fault: " + strings.Join(n.Faults, ", ")
@@ -153,7 +161,7 @@ func Eligible(n Node) (bool, string) {
 		}
 	}
 	if !n.Ready {
-		return false, n.waits()
+		return false, strings.TrimPrefix(n.whyNotReady(), n.name()+" ")
 	}
 	return true, ""
 }
@@ -163,12 +171,9 @@ func (n Node) mayReturn() bool {
 	return n.barred() == "" && (!n.Voter || !n.Connected || n.ReportAge > MaxReportAge || !n.CaughtUp)
 }
 
-// waits says that the node's checks have not all given a result.
-func (n Node) waits() string {
-	if n.Awaited == "" {
-		return "is waiting for the first result of its checks"
-	}
-	return "is waiting for the first result of " + n.Awaited
+// whyNotReady says that the node's checks have not all given a result, as the reason of a move.
+func (n Node) whyNotReady() string {
+	return cause.NotReady.Text(n.name()) + " " + cmp.Or(n.Awaited, "its checks")
 }
 
 // Rank returns the IDs of the eligible nodes, the best first: those that clients are

@@ -61,7 +61,7 @@ func compare(s *State, now time.Duration, self Node, owning bool, candidates []N
 	case waiting != "":
 		d.Reason = waiting
 	case self.Coverage.Missing > 0:
-		d.Reason = fmt.Sprintf("%s %s; no eligible node can add more", self.name(), self.Coverage.asOf(owning))
+		d.Reason = self.whyShort(owning) + "; no eligible node can add more"
 	case len(self.Failures.Down()) > 0:
 		d.Reason = self.whyDown() + "; no eligible node has it up"
 	default:

@@ -73,6 +73,7 @@ func TestRandomDecisionsKeepTheInvariants(t *testing.T) {
 			if d.NextCheck <= 0 || d.Reason == "" || d.Transfer != (d.To != "") || d.Transfer && d.Release {
 				t.Fatalf("malformed decision %+v", d)
 			}
+			requireCause(t, d)
 			if d.Release && self.barred() == "" && (self.Ready || owning) {
 				t.Fatalf("released although %+v may own", self)
 			}

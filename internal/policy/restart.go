@@ -1,8 +1,9 @@
 package policy
 
 import (
-	"slices"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 const (
@@ -20,11 +21,11 @@ func AfterRestart(d Decision, led time.Duration, rival, last Node) Decision {
 	_, harmful := HarmOf(rival, last)
 	starting := led < lastOwnerReplies || last.Connected && led < lastOwnerReports
 	// A node that restarts sooner can still get the last report of the owner's previous process.
-	staysBarred := last.barred() != "" && !slices.Contains(last.Faults, Stopping)
+	staysBarred := last.barred() != "" && !last.IsStopping()
 	switch {
 	case d.To == last.ID || d.Release || staysBarred:
 	case eligible && !harmful && last.Priority >= rival.Priority && last.Settling == "":
-		d = Decision{Transfer: true, To: last.ID, Reason: last.name() + " was the owner before the restart", NextCheck: idleCheck}
+		d = Decision{Transfer: true, To: last.ID, Reason: cause.OwnedBefore.Text(last.name()), NextCheck: idleCheck}
 	case !eligible && starting:
 		d = Decision{Release: true, Reason: "waiting for " + last.name() + ", which was the owner before the restart", NextCheck: lastOwnerReplies / 5}
 	}

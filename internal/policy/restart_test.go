@@ -24,7 +24,9 @@ func TestLastOwnerGoesFirstAfterARestart(t *testing.T) {
 	} {
 		last := Node{ID: "a", Priority: 100, Voter: true, Connected: true, CaughtUp: true, Ready: true}
 		c.change(&last)
-		if d := AfterRestart(Decision{}, c.led, Node{ID: "b", Priority: 100}, last); d.Transfer != c.handsOver || d.Release != c.waits {
+		d := AfterRestart(Decision{}, c.led, Node{ID: "b", Priority: 100}, last)
+		requireCause(t, d)
+		if d.Transfer != c.handsOver || d.Release != c.waits {
 			t.Errorf("%s: %+v", c.name, d)
 		}
 	}

@@ -50,7 +50,7 @@ type Decision struct {
 	// no node takes them over.
 	Release bool
 	// Reason explains the decision to an operator, also that to stay. It is
-	// never empty.
+	// never empty. That of a Transfer begins with the text of a [cause.Cause].
 	Reason string
 	// NextCheck is the time after which Step must be called again, though no
 	// input has changed. Always positive.
@@ -61,6 +61,12 @@ type Decision struct {
 	Loop string
 
 	motive motive // of a Transfer
+}
+
+// ByFailure reports whether the leader gives the group up because something fails on it.
+func (d Decision) ByFailure() bool {
+	why := cause.Of(d.Reason)
+	return d.motive == ranksLower || why == cause.Fault || why == cause.AddressesDown
 }
 
 // Step decides for the leader with the ID owner. owning says whether it owns the
@@ -156,7 +162,7 @@ func Step(s State, now time.Duration, owner string, owning bool, nodes []Node) (
 	case !self.Ready:
 		s.better, d = nil, notReady(self, now-s.since, owning, candidates, nodes)
 	case ahead.addresses < 0:
-		s.better, d = nil, leave(self.name()+" "+self.Coverage.asOf(owning), candidates)
+		s.better, d = nil, leave(self.whyShort(owning), candidates)
 	case ahead.order() < 0:
 		s.better, d = nil, leave(self.whyDown(), candidates)
 		d.motive = ranksLower
@@ -176,10 +182,10 @@ func Step(s State, now time.Duration, owner string, owning bool, nodes []Node) (
 func whyBarred(self Node) string {
 	switch {
 	case self.Witness:
-		return self.name() + " " + self.barred()
+		return cause.Witness.Text(self.name())
 	case self.Drained:
 		return cause.Drain.Text(self.name())
-	case slices.Contains(self.Faults, Stopping):
+	case self.IsStopping():
 		return cause.Stop.Text(self.name())
 	}
 	return cause.Fault.Text(self.name()) + ": " + strings.Join(self.Faults, ", ")
@@ -206,10 +212,10 @@ func leave(why string, candidates []Node) Decision {
 // notReady decides for a leader that has led for the given time and whose own
 // checks have not all given a result. all are the members.
 func notReady(self Node, led time.Duration, owning bool, candidates, all []Node) Decision {
-	why := self.name() + " " + self.waits() // read on other nodes too
+	why := self.whyNotReady()
 	for _, n := range all {
 		if n.ID != self.ID && n.barred() == "" && n.Voter && n.Connected && !n.Ready {
-			why += "; " + n.name() + " " + n.waits()
+			why += "; " + n.whyNotReady()
 		}
 	}
 	if owning {

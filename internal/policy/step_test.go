@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 const (
@@ -214,6 +216,7 @@ func TestStepFollowsEachRuleOfThePolicy(t *testing.T) {
 			}
 			s, _ := Step(State{}, 5*sec, "a", !tt.idle, nil)
 			_, d := Step(s, 5*sec+led, "a", !tt.idle, tt.nodes)
+			requireCause(t, d)
 			if d.Transfer != (tt.transfer != "") || d.To != tt.transfer || d.Release != tt.release || d.Reason != tt.reason {
 				t.Errorf("got  %+v\nwant transfer to %q, release %v, reason %q", d, tt.transfer, tt.release, tt.reason)
 			}
@@ -318,5 +321,13 @@ func TestLeadingWitnessAcceptsOlderReports(t *testing.T) {
 		if _, d := Step(State{}, sec, "w", false, nodes); d.Transfer == handedOver {
 			t.Errorf("a has handed over: %v; %+v", handedOver, d)
 		}
+	}
+}
+
+// requireCause fails for a hand-over that the metrics would count as "other".
+func requireCause(t *testing.T, d Decision) {
+	t.Helper()
+	if d.Transfer && cause.Of(d.Reason) == cause.Other {
+		t.Fatalf("the reason %q has no cause", d.Reason)
 	}
 }

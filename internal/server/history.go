@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 	"github.com/raftvip/raftvip/internal/server/outage"
 )
 
@@ -19,7 +20,7 @@ func (srv *Server) History() []api.Move {
 	}
 	var out []api.Move
 	for _, t := range srv.Daemon.Groups() {
-		out = append(out, historyOf(t)...)
+		out = append(out, srv.historyOf(t)...)
 		for _, m := range srv.outages.Entries(t.Name, t.State().Moves) {
 			out = append(out, apiMove(m))
 		}
@@ -37,16 +38,20 @@ func (srv *Server) RecordOutages(ctx context.Context) {
 	groups := func() (all []outage.Group) {
 		for _, t := range srv.Daemon.Groups() {
 			standing := t.Group.Standing()
-			all = append(all, outage.Group{ID: t.ID, Name: t.Name, State: t.State(), Leading: standing.Leading, StandIn: standing.StandIn, Apply: t.Apply})
+			last, _ := (&state.State{Moves: movesOf(t)}).LastMove(t.Name)
+			all = append(all, outage.Group{ID: t.ID, Name: t.Name, State: t.State(), Last: last, Leading: standing.Leading, StandIn: standing.StandIn, Apply: t.Apply})
 		}
 		return all
 	}
 	problems := func() []api.Problem { return srv.StatusHere().Problems }
-	srv.outages.Record(ctx, outage.Source{Changed: srv.Node.Changed, Cluster: srv.Node.Known, Groups: groups, Reports: srv.Reports.Seen, Problems: problems}, srv.Log)
+	srv.outages.Record(ctx, outage.Source{
+		Self: srv.Node.Self().NodeID, Routers: srv.routersHere,
+		Changed: srv.Node.Changed, Cluster: srv.Node.Known, Groups: groups, Reports: srv.Reports.Seen, Problems: problems,
+	}, srv.Log)
 }
 
-// historyOf returns the history of a group, with a takeover that a stand-in could not record yet.
-func historyOf(t GroupView) (out []api.Move) {
+// movesOf returns the history of a group, with a takeover that a stand-in could not record yet.
+func movesOf(t GroupView) []state.Move {
 	moves := t.State().Moves
 	if view := t.Owner.View(); view.Unrecorded != nil && (view.Owning || t.Group.Standing().LeaderID == "") {
 		m := *view.Unrecorded
@@ -55,8 +60,12 @@ func historyOf(t GroupView) (out []api.Move) {
 		}
 		moves = append(slices.Clip(moves), m)
 	}
-	for _, m := range moves {
-		out = append(out, apiMove(m))
+	return moves
+}
+
+func (srv *Server) historyOf(t GroupView) (out []api.Move) {
+	for _, m := range movesOf(t) {
+		out = append(out, apiMove(srv.outages.WithDelays(m)))
 	}
 	return out
 }
@@ -64,7 +73,8 @@ func historyOf(t GroupView) (out []api.Move) {
 func apiMove(m state.Move) api.Move {
 	return api.Move{
 		Seq: m.Seq, At: m.At, Group: m.Group, Term: m.Term, From: m.From, To: m.To, Reason: m.Reason,
-		Gap: m.Gap.Seconds(), GapLeast: m.GapLeast.Seconds(), Loss: m.Loss, Outage: outage.Is(m),
+		Gap: m.Gap.Seconds(), GapLeast: m.GapLeast.Seconds(), Loss: m.Loss, Outage: outage.Is(m), VRRP: outage.IsVRRP(m),
+		Failing: cause.Failing.In(m.Reason).Seconds(), Hooks: cause.Hooks.In(m.Reason).Seconds(), Delivery: cause.Delivery.In(m.Reason).Seconds(),
 	}
 }
 

@@ -306,7 +306,7 @@ func (srv *Server) ownershipIn(t GroupView) (api.Ownership, error) {
 func whyOwner(s *state.State, owner string) string {
 	for _, m := range slices.Backward(s.Moves) {
 		if m.To == owner && !m.Loss {
-			return fmt.Sprintf("%s (%s)", m.Reason, display.UTC(m.At))
+			return fmt.Sprintf("at the last move: %s (%s)", m.Reason, display.UTC(m.At))
 		}
 	}
 	return ""

@@ -12,6 +12,15 @@ import (
 
 // virtualRouters is the status of all instances that speak VRRP on this node.
 func (srv *Server) virtualRouters() []api.VirtualRouter {
+	out := srv.routersHere()
+	for i := range out {
+		out[i].Check = srv.checkOf(out[i].Instance)
+	}
+	return out
+}
+
+// routersHere is virtualRouters without the checks.
+func (srv *Server) routersHere() []api.VirtualRouter {
 	names := make(map[netip.Addr]string)
 	if srv.Node != nil {
 		names = speakerNames(srv.Node.Known(), srv.Reports.Seen())
@@ -21,9 +30,6 @@ func (srv *Server) virtualRouters() []api.VirtualRouter {
 		out = append(out, r.Status(names)...)
 	}
 	slices.SortFunc(out, func(a, b api.VirtualRouter) int { return cmp.Compare(a.Instance, b.Instance) })
-	for i := range out {
-		out[i].Check = srv.checkOf(out[i].Instance)
-	}
 	return out
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/server/outage"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/vrrp"
 	"github.com/raftvip/raftvip/vip/guard"
@@ -130,10 +131,10 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[stri
 	case len(view.Faults) > 0, len(now.Checks.Faults) > 0 && view.Outage.Addresses == 0:
 		g.State = "fault"
 	}
-	for _, m := range slices.Backward(historyOf(t)) {
-		if !m.Loss {
+	for _, m := range slices.Backward(movesOf(t)) {
+		if !m.Loss || outage.IsVRRP(m) {
 			if m.To != "" && m.To == seen.owner {
-				g.Takeover = &m
+				g.Takeover = new(apiMove(srv.outages.WithDelays(m)))
 			}
 			break
 		}
@@ -259,6 +260,7 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 		}
 		if v.Alive {
 			v.Services, v.Ports = servicesIn(groups, n.Name), portsIn(groups, n.Name)
+			v.MasterHooks = cleanMasterHooks(h.MasterHooks)
 		}
 		v.Answers = !v.Alive && answers[n.ID]
 		for _, in := range h.All() {
@@ -298,6 +300,15 @@ func cleanAnnouncers(all []api.Announcer) []api.Announcer {
 		a.Instance, a.Announcer, a.Holder = display.Clean(a.Instance), display.Clean(a.Announcer), display.Clean(a.Holder)
 		a.Error, a.Unready, a.Warning = display.Clean(a.Error), display.Clean(a.Unready), display.Clean(a.Warning)
 		out[i] = a
+	}
+	return out
+}
+
+// cleanMasterHooks does the same for its hooks.
+func cleanMasterHooks(all []api.MasterHook) (out []api.MasterHook) {
+	for _, h := range all {
+		h.Name, h.Hook, h.Result, h.Output = display.Clean(h.Name), display.Clean(h.Hook), display.Clean(h.Result), display.Clean(h.Output)
+		out = append(out, h)
 	}
 	return out
 }

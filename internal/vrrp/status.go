@@ -38,6 +38,10 @@ func (p *virtualRouter) status(names map[netip.Addr]string) api.VirtualRouter {
 	if p.speaker != nil {
 		describeSpeaker(&v, p.settings, p.speaker.Status(), names)
 		v.Up, v.Losses = p.last.up && p.slot.Permitted(), p.slot.Checkpoint().Losses
+		if o := p.lastOther; o != nil {
+			v.LastMaster = describeMaster(o, names)
+			v.MasterDown = time.Duration(p.settings.machine.DownTimerAdverts)*o.Interval + time.Duration(256-v.Priority)*o.Interval/256
+		}
 		v.Period, v.Continuing = p.tenure.ended, p.tenure.held && !v.Up && p.succeeds
 	}
 	if p.fault != "" {
@@ -64,9 +68,7 @@ func describeSpeaker(v *api.VirtualRouter, s speakerSettings, st vrrpnet.Status,
 			v.Dropped[reason.String()] = n
 		}
 	}
-	if o := st.Other; o != nil {
-		v.Master = &api.VRRPMaster{Address: o.Addr, Node: names[o.Addr], Priority: int(o.Priority), AdvertInt: o.Interval.Seconds()}
-	}
+	v.Master = describeMaster(st.Other, names)
 	now := boottime.Now()
 	for _, n := range st.Notes {
 		v.Problems = append(v.Problems, api.VRRPProblem{
@@ -81,6 +83,13 @@ func describeSpeaker(v *api.VirtualRouter, s speakerSettings, st vrrpnet.Status,
 		})
 	}
 	slices.SortStableFunc(v.Problems, func(a, b api.VRRPProblem) int { return cmp.Compare(a.Age, b.Age) })
+}
+
+func describeMaster(o *vrrpnet.Speaker, names map[netip.Addr]string) *api.VRRPMaster {
+	if o == nil {
+		return nil
+	}
+	return &api.VRRPMaster{Address: o.Addr, Node: names[o.Addr], Priority: int(o.Priority), AdvertInt: o.Interval.Seconds()}
 }
 
 // problemText explains a problem with another router, which is the subject of most of the texts.

@@ -83,6 +83,7 @@ var (
 	ServiceIgnored    = kind("service-ignored", degraded, 0, "upgrade raftvip on NODE")
 	checkFails        = kind("check-fails", degraded, 0, "")
 	masterHookFailed  = kind("notify-master-failed", degraded, 0, "")
+	masterHookPending = kind("notify-master-pending", degraded, 0, "if it starts the service, clients wait; to see the hooks, run on each node: raftvip status --verbose", masterHookFailed)
 	FileLacks         = kind("file-lacks-instance", degraded, 0, "").warns("config")
 	tiebreakUnready   = kind("tiebreak-not-ready", degraded, 0, "").warns("tiebreak")
 	NoQuorum          = kind("no-quorum", degraded, 4, "")

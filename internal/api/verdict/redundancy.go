@@ -72,9 +72,9 @@ func voters(j *judge) {
 	case why != "":
 		j.Add(lastMajority, "", "the cluster survives no further loss: %s", why)
 	case c.Voters == 1 && j.Config.Migrating:
-		j.Add(oneVoter, "", "the migration is half done: this node speaks VRRP with keepalived").Fix = "to print the line for the next machine, run: raftvip migrate"
+		j.Add(oneVoter, "", "%sthe migration is half done", j.besideVRRP()).Fix = "to print the line for the next machine, run: raftvip migrate"
 	case c.Voters == 1:
-		j.Add(oneVoter, "", "this cluster has one voter and cannot survive its failure")
+		j.Add(oneVoter, "", "%sthis cluster has one voter and cannot survive its failure", j.besideVRRP())
 	case c.Voters == 2 && j.Tiebreak == nil:
 		j.Add(twoVoters, "", "this cluster has two voters, and survives a failure only if both can own addresses and have a tie-breaker")
 	default:
@@ -85,6 +85,30 @@ func voters(j *judge) {
 			j.Add(groupLacksVoters, "", "group %s has only %d of %d voters so far; it tolerates fewer failures", g.Name, g.Voters, c.Voters).Groups = []string{g.Name}
 		}
 	}
+}
+
+// besideVRRP says who serves a single member's hybrid instances, and what VRRP shows of a successor. The result is the
+// first clause of a problem, or "".
+func (j *judge) besideVRRP() string {
+	some := func(holds func(api.VirtualRouter) bool) int {
+		return slices.IndexFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Mode == "hybrid" && holds(v) })
+	}
+	// A backup sends nothing. But a router with a higher priority would be the master, unless it has nopreempt.
+	silent := some(func(v api.VirtualRouter) bool {
+		return v.Up && v.LastMaster != nil && v.LastMaster.Priority > v.Priority
+	})
+	switch {
+	case slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Owner == "" }): // a worse problem says that
+	case some(func(v api.VirtualRouter) bool { return !v.Up && v.Master == nil }) >= 0:
+		return "this node is no VRRP master, and hears none; "
+	case silent >= 0:
+		return fmt.Sprintf("%s, and the preferred VRRP router %s has fallen silent, so it may not take over; ", j.serving(), j.VRRP[silent].LastMaster.Address)
+	case some(func(v api.VirtualRouter) bool { return v.Up }) >= 0:
+		return j.serving() + ", and VRRP does not show whether a backup would take over; "
+	case some(func(v api.VirtualRouter) bool { return v.Entitled }) >= 0:
+		return fmt.Sprintf("%s, and %s would take over; ", j.serving(), j.Node.Name)
+	}
+	return ""
 }
 
 // standbys finds groups that no other node could serve.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
-	"github.com/raftvip/raftvip/internal/display"
 )
 
 // The rules in this file ask whether clients are served now.
@@ -188,34 +187,6 @@ func ownerChecks(j *judge) {
 		for _, name := range j.failingIn(g, g.Owner) {
 			p := j.Add(checkFails, g.Owner, "%s fails on the owner %s", name, g.Owner)
 			p.Groups, p.Fix = []string{g.Name}, j.separateFix(g)
-		}
-	}
-}
-
-// hooks finds hooks whose last run failed. That does not affect ownership, but notify_master often
-// starts the service. Hook results are not shared, so only this node sees them.
-// longHook is the time after which a running hook is reported.
-const longHook = 10 * time.Second
-
-func hooks(j *judge) {
-	for _, h := range j.Hooks {
-		name, output := h.Hook, ""
-		if h.Name != "" {
-			name += " of " + h.Name
-		}
-		if h.Output != "" {
-			output = ": " + h.Output
-		}
-		owned := j.groups(func(g api.Group) bool { return g.State == "owner" && includes(g, h.Name) })
-		master := slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Up && v.Instance == h.Name })
-		switch {
-		case h.Running && j.now.Sub(h.At) >= longHook:
-			j.Add(hookRunsLong, j.Node.Name, "%s has been running on %s since %s", name, j.Node.Name, display.UTC(h.At))
-		case h.Running, h.Exited && h.Status == 0:
-		case h.Hook == "notify_master" && (master || len(owned) > 0):
-			j.Add(masterHookFailed, j.Node.Name, "%s %s on the owner %s%s", name, h.Result, j.Node.Name, output).Groups = owned
-		default:
-			j.Add(hookFailed, j.Node.Name, "%s %s%s", name, h.Result, output)
 		}
 	}
 }

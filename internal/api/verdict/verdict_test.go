@@ -49,7 +49,7 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 	const well = "healthy: lb1 serves 192.0.2.10"
 	now, ip := time.Now(), address.Prefix.Addr()
 	term := func(s status, node int) *check.Term { return &s.Nodes[node].Checks[0].Terms[0] }
-	peer := &api.VRRPMaster{Address: netip.MustParseAddr("192.0.2.2")}
+	peer := &api.VRRPMaster{Address: netip.MustParseAddr("192.0.2.2"), Priority: 100}
 	all := func(changes ...func(status)) func(status) {
 		return func(s status) {
 			for _, change := range changes {
@@ -87,6 +87,17 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		return func(s status) {
 			s.Nodes, s.Groups[0].Nodes, s.Cluster.Voters, s.Cluster.Reachable = s.Nodes[:2], s.Groups[0].Nodes[:2], 2, 2
 			s.Tiebreak = &api.Tiebreak{Ready: ready, Problems: []api.TiebreakProblem{{What: "WHAT"}}}
+		}
+	}
+	masterHook := func(node int, phase api.HookPhase, result string) func(status) {
+		return func(s status) {
+			s.Nodes[node].MasterHooks = []api.MasterHook{{Name: "web", Group: "default", Hook: "notify", Phase: phase, Result: result}}
+		}
+	}
+	migrating := func(v api.VirtualRouter) func(status) {
+		v.Instance, v.Mode = "web", "hybrid"
+		return func(s status) {
+			s.Cluster, s.Config.Migrating, s.VRRP = api.Cluster{Leader: "lb1", Voters: 1}, true, []api.VirtualRouter{v}
 		}
 	}
 	selecting := func(s status) { term(s, 0).SelectsOwner, term(s, 1).SelectsOwner = true, true }
@@ -174,6 +185,17 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"identity-conflict no-standby", 1, "degraded: IDENTITY PROBLEM: lb2 cannot vote or own addresses: TEXT", func(s status) { s.Findings = []identity.Finding{{Node: "id-lb2", Text: "TEXT"}} }},
 		{"state-diverged", 1, "degraded: IDENTITY PROBLEM: lb2 has diverged", func(s status) { s.Findings = []identity.Finding{{Node: "id-lb2", Kind: identity.FindingDiverged}} }},
 		{"notify-master-failed", 0, "degraded: notify_master of web timed out on the owner lb1", func(s status) { s.Hooks = []api.Hook{{Hook: "notify_master", Name: "web", Result: "timed out"}} }},
+		{"notify-master-failed", 0, "degraded: notify_master of web timed out", func(s status) {
+			s.Hooks = []api.Hook{{Hook: "notify_master", Name: "web", Result: "timed out", Running: true, Retry: true, At: now}}
+		}},
+		{"notify-master-failed", 0, "degraded: notify of web timed out on the owner lb1", masterHook(0, api.HookRetrying, "timed out")},
+		{"notify-master-pending", 0, "degraded: notify of web waits on the owner lb1", masterHook(0, api.HookWaiting, "")},
+		{"notify-master-pending", 0, "degraded: notify of web has not finished", masterHook(0, api.HookRunning, "")},
+		{"", 0, well, all(masterHook(0, api.HookStarting, ""), masterHook(1, api.HookRunning, ""))},
+		{"", 0, well, masterHook(0, api.HookEndless, "")},
+		{"one-voter", 0, "degraded: the VRRP router 192.0.2.2 serves 192.0.2.10, and lb1 would take over", migrating(api.VirtualRouter{Master: peer, Entitled: true})},
+		{"one-voter", 0, "degraded: lb1 serves 192.0.2.10, and VRRP does not show whether", migrating(api.VirtualRouter{Up: true, Priority: 150, LastMaster: peer})},
+		{"one-voter", 0, "degraded: lb1 serves 192.0.2.10, and the preferred VRRP router 192.0.2.2 has fallen silent", migrating(api.VirtualRouter{Up: true, Priority: 50, LastMaster: peer})},
 		{"vrrp-only-fault vrrp-only", 8, "degraded: web is in fault on lb1: WHY", plain(api.VirtualRouter{State: "fault", Why: "WHY"}, "absent")},
 		{"vrrp-fault", 0, "degraded: web is in fault on lb1", func(s status) { s.VRRP = []api.VirtualRouter{{Instance: "web", Mode: "hybrid", State: "fault"}} }},
 		{"check-fails vrrp-only", 0, "degraded: script chk fails on the VRRP master lb1", plain(api.VirtualRouter{State: "master", Up: true, Check: failed}, "present")},

@@ -103,3 +103,16 @@ func (o pairOwner) Announce(reason string) { o.t.Owner.Announce(reason) }
 
 // Reconsider implements lan.Owner.
 func (o pairOwner) Reconsider() { o.inputs.Notify() }
+
+// WhyUnfit says why this node may not own the first group that it cannot serve, in words that follow its name.
+// unselected is set if a check for a role fails.
+func (s *Set) WhyUnfit() (why string, unselected bool) {
+	for _, t := range s.All() {
+		for _, n := range t.advice.Candidates(t.State(), func(string) bool { return false }, false) {
+			if eligible, why := policy.Eligible(n); n.Self && !eligible && len(t.State().VirtualAddresses()) > 0 {
+				return why, slices.ContainsFunc(n.Failures, func(f policy.Failure) bool { return f.Effect == policy.Unselected })
+			}
+		}
+	}
+	return "is not eligible", false
+}

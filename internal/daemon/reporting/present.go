@@ -12,7 +12,6 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/owner"
-	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -105,7 +104,7 @@ func (c view) present(in *config.Instance, p *hook.Present, v api.VirtualRouter,
 	p.OwnedBy, p.Ownership.Term, p.Reason = s.GroupName(g.ID), view.Term, view.Why
 	facts := hook.Facts{
 		Owns: view.Holds(c.At) && !shared.awaited && !slices.Contains(view.Outage.Instances, shared.Name), Announced: view.Announced, Ready: checks.Ready && view.LastIteration > 0,
-		Faults: slices.DeleteFunc(slices.Clone(view.FaultsOf(shared.Name, checks.Faults)), func(f string) bool { return f == owner.Leaving || f == policy.Stopping }),
+		Faults: slices.DeleteFunc(slices.Clone(view.FaultsOf(shared.Name, checks.Faults)), owner.IsDeparture),
 	}
 	if speaks {
 		facts.Owns, facts.Announced = facts.Owns && (v.Up || v.Continuing), facts.Announced && v.Up && settled(kept)

@@ -22,6 +22,8 @@ type solitude struct {
 	// hindrance says why it could not, or is "". drained is one such reason.
 	hindrance string
 	drained   bool
+	// unfit means that the hindrance is a fault of this node, and unselected that a check for a role fails.
+	unfit, unselected bool
 	// waive says how to serve without the gateway, if that is the hindrance.
 	waive string
 	// lost means that the peer has taken the addresses through the provider's API.
@@ -40,7 +42,8 @@ func (s *Service) solitude() solitude {
 	fit, _ := s.cfg.Owners.Fit()
 	switch err := s.lan.Hindrance(); {
 	case !fit:
-		out.hindrance = "it is not eligible"
+		why, unselected := s.cfg.Owners.WhyUnfit()
+		out.hindrance, out.unfit, out.unselected = "it "+why, true, unselected
 	case s.inCloud():
 		out.hindrance, out.lost = s.cloudHindrance()
 	case err != nil:
@@ -85,6 +88,12 @@ func (d *description) alone(t state.Tiebreak) {
 		d.problem(start, "%s; %s stands in for it", peer, d.self)
 	case (onLAN || holds) && d.drained:
 		d.problem("raftvip undrain "+d.self, "%s, and %s is drained", peer, d.self)
+	case (onLAN || holds) && !d.Away.Runs && d.unfit:
+		fix := fmt.Sprintf("repair that on %s, or start %s", d.self, d.peer)
+		if d.unselected {
+			fix = fmt.Sprintf("start %s; or make sure that it is off, and promote the application on %s so that the check passes", d.peer, d.self)
+		}
+		d.problem(fix, "%s, and %s cannot stand in: %s", peer, d.self, d.hindrance)
 	case onLAN && !d.Away.Runs && d.waive != "":
 		d.problem(fmt.Sprintf("start %s or the gateway; or serve without both, at the risk of two owners if %[1]s is only cut off: %s", d.peer, d.waive),
 			"%s, and %s cannot stand in: %s", peer, d.self, d.hindrance)

@@ -46,6 +46,7 @@ const stationFile = "peer-addresses.json"
 // Owners are this node's ownership loops: a grouprunner.Set.
 type Owners interface {
 	Fit() (fit, outdone bool)
+	WhyUnfit() (why string, unselected bool)
 	OwnerOnLAN(group string) lan.Owner
 	RoleInCloud(group string) cloud.Role
 	Reconsider()

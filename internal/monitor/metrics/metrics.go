@@ -342,8 +342,10 @@ func putChecks(put putter, in check.InstanceReport) {
 func putHook(put putter, h api.Hook) {
 	labels := []string{strings.ToLower(h.Kind), h.Name, h.Hook}
 	put(hookStarted, float64(h.At.Unix()), labels...)
+	if !h.Running || h.Retry {
+		put(hookOK, truth(!h.Failed()), labels...)
+	}
 	if !h.Running {
-		put(hookOK, truth(h.Exited && h.Status == 0), labels...)
 		put(hookTook, h.Took, labels...)
 	}
 }

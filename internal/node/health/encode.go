@@ -42,6 +42,7 @@ func (h NodeReport) abridge(keep int) NodeReport {
 	}
 	h.GroupReport, h.Groups = h.GroupReport.abridge(keep), groups
 	h.Drift, h.ConfigError = first(h.Drift, keep), h.ConfigError[:min(len(h.ConfigError), keptText)]
+	h.MasterHooks = first(h.MasterHooks, keep)
 	h.Knocks = first(slices.DeleteFunc(slices.Clone(h.Knocks), func(k Knock) bool { return k.State != api.PortClosed }), keep)
 	h.Announcers = first(slices.DeleteFunc(slices.Clone(h.Announcers), func(a api.Announcer) bool {
 		return a.Error == "" && a.Unready == "" && a.Warning == "" && a.Wanted == a.Here

@@ -74,3 +74,25 @@ func (h GroupReport) justStarted() string {
 	}
 	return ""
 }
+
+// lastWorked is policy.Node.LastWorked.
+func (h GroupReport) lastWorked() (newest time.Time) {
+	note := func(at time.Time) {
+		if at.After(newest) {
+			newest = at
+		}
+	}
+	for _, s := range h.Services {
+		if s.State == api.ServiceDown && !s.AwaitsMove() {
+			note(s.Since.Add(-failureOfService(s).Unnoticed))
+		}
+	}
+	for _, in := range h.Check.Instances {
+		for _, t := range in.Terms {
+			if t.Failing() {
+				note(cmp.Or(t.LastPassed, t.Since))
+			}
+		}
+	}
+	return newest
+}

@@ -75,14 +75,15 @@ type NodeReport struct {
 	NoKnock bool    `json:"no_knock,omitempty"`
 	Knocks  []Knock `json:"knocks,omitempty"`
 	// What follows is for status only.
-	Program     string          `json:"program,omitempty"`
-	Drift       []string        `json:"drift,omitempty"`
-	OnlyInFile  []netip.Addr    `json:"only_in_file,omitempty"`
-	ConfigError string          `json:"config_error,omitempty"`
-	Guard       string          `json:"guard,omitempty"`
-	Dropping    bool            `json:"dropping,omitempty"`
-	Announcers  []api.Announcer `json:"announcers,omitempty"`
-	Connections api.Connections `json:"connections,omitzero"`
+	Program     string           `json:"program,omitempty"`
+	Drift       []string         `json:"drift,omitempty"`
+	OnlyInFile  []netip.Addr     `json:"only_in_file,omitempty"`
+	ConfigError string           `json:"config_error,omitempty"`
+	Guard       string           `json:"guard,omitempty"`
+	Dropping    bool             `json:"dropping,omitempty"`
+	Announcers  []api.Announcer  `json:"announcers,omitempty"`
+	MasterHooks []api.MasterHook `json:"master_hooks,omitempty"`
+	Connections api.Connections  `json:"connections,omitzero"`
 }
 
 // A VirtualRouter is a node's VRRP state in one hybrid instance.
@@ -228,7 +229,7 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 			Hooks: h.Hooks, HasMasterHook: h.Duties.MasterHook, GaveUp: h.GaveUp, Lacks: LackOf(s, id, reports).String(),
 		}
 		p.Failures, p.Penalty, p.JustStarted = h.Failures(), h.penalty(), h.justStarted()
-		p.Settling = display.Clean(h.Settling)
+		p.Settling, p.LastWorked = display.Clean(h.Settling), h.lastWorked()
 		if h.Coverage != nil {
 			p.Coverage = *h.Coverage
 		}

@@ -26,16 +26,26 @@ const (
 	// KeptServing is the entry of an owner beside which its peer had stood in.
 	KeptServing
 	Fault
+	// AddressesDown and CannotAdd are a fault of some addresses, on an owner and on a leader that does not own yet.
+	AddressesDown
+	CannotAdd
+	// Witness, NotReady and OwnedBefore are why the winner of an election passes the group on.
+	Witness
+	NotReady
+	OwnedBefore
 	ServiceDown
 	CheckFails
 	Priority
 	Transfer
 	Drill
+	AnnounceTest
 	Drain
 	Stop
 	Leave
 	// Outage is no move: the owner's service did not serve.
 	Outage
+	// VRRP is a move between the cluster and a VRRP router outside it. The owner within the cluster stays.
+	VRRP
 )
 
 // A Kind says whether the last owner gave the addresses up.
@@ -62,15 +72,22 @@ var table = [...]struct {
 	LeaseRegained: {"lease regained", "regained", Failure},
 	KeptServing:   {"<word> kept serving", "regained", Failure},
 	Fault:         {"fault of <word>", "fault", Planned},
+	AddressesDown: {"<word> has <word> of <word> addresses up", "fault", Planned},
+	CannotAdd:     {"<word> can add <word> of <word> addresses", "fault", Planned},
+	Witness:       {"<word> is a witness", "election", Failure},
+	NotReady:      {"<word> is waiting for the first result of", "election", Failure},
+	OwnedBefore:   {"<word> was the owner before the restart", "election", Failure},
 	ServiceDown:   {"service <text> is down on <word>", "service", Planned},
 	CheckFails:    {"check <word> fails on <word>", "service", Planned},
 	Priority:      {"<word> has priority <word>, higher", "priority", Planned},
 	Transfer:      {"requested with", "transfer", Planned},
 	Drill:         {"drill", "drill", Planned},
+	AnnounceTest:  {"announce test", "drill", Planned},
 	Drain:         {"<word> is drained", "drain", Planned},
 	Stop:          {"<word> is stopping", "stop", Planned},
 	Leave:         {"<word> leaves the cluster", "stop", Planned},
 	Outage:        {"outage: ", "other", Planned},
+	VRRP:          {"VRRP: ", "other", Planned},
 }
 
 var placeholder = regexp.MustCompile(`<word>|<text>`)

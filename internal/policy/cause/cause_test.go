@@ -1,8 +1,10 @@
 package cause
 
 import (
+	"fmt"
 	"slices"
 	"testing"
+	"time"
 )
 
 func TestEveryCauseSurvivesItsText(t *testing.T) {
@@ -31,5 +33,12 @@ func TestReasonsOfEarlierReleasesKeepTheirMeaning(t *testing.T) {
 		if got := Of(text); got != want {
 			t.Errorf("%q has the cause %d, want %d", text, got, want)
 		}
+	}
+}
+
+func TestDelaysSurviveTheirText(t *testing.T) {
+	reason := "drill; " + Hooks.Clause(69120*time.Millisecond) + "; the failure had lasted up to 300ms; the provider took about 3."
+	if got := fmt.Sprint(Failing.In(reason), Hooks.In(reason), Delivery.In(reason)); got != "300ms 1m9.1s 0s" {
+		t.Errorf("%q states %s", reason, got)
 	}
 }

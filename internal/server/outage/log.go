@@ -44,10 +44,11 @@ func (o outage) recordedIn(history []state.Move) bool {
 	})
 }
 
-// A Log has the outages that this node has seen, until the history has them.
+// A Log has the outages and delays that this node has seen, until the history has them.
 type Log struct {
-	mu  sync.Mutex
-	all []outage
+	mu     sync.Mutex
+	all    []outage
+	delays []delay
 }
 
 // add notes an outage, or extends a recent one of the same node.

@@ -29,6 +29,8 @@ const (
 type Group struct {
 	ID, Name string
 	State    *state.State
+	// Last is the last move, including one that a stand-in has not recorded yet.
+	Last state.Move
 	// Leading and StandIn are as in group.Standing.
 	Leading, StandIn bool
 	Apply            func(context.Context, state.Command) error
@@ -36,6 +38,8 @@ type Group struct {
 
 // A Source is what this node knows about its cluster.
 type Source struct {
+	Self     string // node ID
+	Routers  func() []api.VirtualRouter
 	Changed  func() <-chan struct{}
 	Cluster  func() *state.State
 	Groups   func() []Group
@@ -51,18 +55,21 @@ type recorder struct {
 	failing map[string]time.Time
 	// explained is the sequence number of each group's last move whose cause is known.
 	explained map[string]uint64
+	takeovers map[string]takeover // by the group's ID
 }
 
 // Record keeps the history of the services until ctx ends.
 func (l *Log) Record(ctx context.Context, from Source, log *slog.Logger) {
-	r := recorder{Source: from, outages: l, log: log, explained: make(map[string]uint64)}
+	r := recorder{Source: from, outages: l, log: log, explained: make(map[string]uint64), takeovers: make(map[string]takeover)}
 	for ctx.Err() == nil {
 		changed, reports := r.Changed(), r.Reports()
 		var again <-chan time.Time
 		r.observe(reports)
 		for _, t := range r.Groups() {
 			r.explainMove(ctx, t, reports)
-			if pending := r.record(ctx, t); pending {
+			measuring, hybrid := r.followTakeover(t, reports), r.followVRRP(ctx, t)
+			r.recordDelays(ctx, t)
+			if pending := r.record(ctx, t); pending || measuring || hybrid {
 				again = time.After(time.Second)
 			}
 		}
@@ -147,14 +154,16 @@ func (r *recorder) record(ctx context.Context, t Group) (pending bool) {
 }
 
 // write changes the history, if this node leads.
-func (r *recorder) write(ctx context.Context, t Group, c state.Command) {
+func (r *recorder) write(ctx context.Context, t Group, c state.Command) (written bool) {
 	if !t.Leading || t.StandIn {
-		return
+		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordWithin)
 	defer cancel()
 	c.At = time.Now()
 	if err := t.Apply(ctx, c); err != nil {
 		r.log.Debug("cannot record what happened to a service", "group", t.Name, "error", err)
+		return false
 	}
+	return true
 }

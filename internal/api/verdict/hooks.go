@@ -1,0 +1,66 @@
+package verdict
+
+import (
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
+)
+
+// The rules in this file ask whether the hooks have done their work. That does not affect ownership, but
+// notify_master often starts the service.
+
+// longHook is the time after which a running hook is reported.
+const longHook = 10 * time.Second
+
+// masterHooks judges the takeovers of all owners.
+func masterHooks(j *judge) {
+	for _, n := range j.Nodes {
+		for _, h := range n.MasterHooks {
+			owned, name := j.groups(func(g api.Group) bool { return g.Name == h.Group && g.Owner == n.Name }), h.Hook+" of "+h.Name
+			switch {
+			case len(owned) == 0: // the report is older than a move
+			case h.Result != "":
+				j.addFailedMasterHook(n.Name, name, h.Result, h.Output).Groups = owned
+			case h.Phase == api.HookWaiting:
+				j.Add(masterHookPending, n.Name, "%s waits on the owner %s until earlier hooks have ended, there or on the previous owner", name, n.Name).Groups = owned
+			case h.Phase == api.HookRunning:
+				j.Add(masterHookPending, n.Name, "%s has not finished on the owner %s", name, n.Name).Groups = owned
+			}
+		}
+	}
+}
+
+func (j *judge) addFailedMasterHook(node, name, result, output string) *api.Problem {
+	return j.Add(masterHookFailed, node, "%s %s on the owner %s%s", name, result, node, afterColon(display.Clean(output)))
+}
+
+func afterColon(text string) string {
+	if text == "" {
+		return ""
+	}
+	return ": " + text
+}
+
+// hooks judges the last runs on this node. They include those of "vrrp only", and those of an older daemon.
+func hooks(j *judge) {
+	for _, h := range j.Hooks {
+		name := h.Hook
+		if h.Name != "" {
+			name += " of " + h.Name
+		}
+		owned := j.groups(func(g api.Group) bool { return g.State == "owner" && includes(g, h.Name) })
+		master := slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Up && v.Instance == h.Name })
+		if h.Running && j.now.Sub(h.At) >= longHook {
+			j.Add(hookRunsLong, j.Node.Name, "%s has been running on %s since %s", name, j.Node.Name, display.UTC(h.At))
+		}
+		switch {
+		case !h.Failed():
+		case h.Hook == "notify_master" && (master || len(owned) > 0):
+			j.addFailedMasterHook(j.Node.Name, name, h.Result, h.Output).Groups = owned
+		default:
+			j.Add(hookFailed, j.Node.Name, "%s %s%s", name, h.Result, afterColon(h.Output))
+		}
+	}
+}

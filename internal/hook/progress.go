@@ -1,0 +1,94 @@
+package hook
+
+import (
+	"cmp"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/script"
+	"slices"
+	"time"
+)
+
+// slowAfter is how long the commands of a takeover may take before status says that the service may be missing.
+const slowAfter = 2 * time.Second
+
+// progress is how far a follower has come with the commands of one state. It is only for display.
+type progress struct {
+	of      done
+	entered time.Time
+	// running is the keyword of the command that began at began, or "" before the first.
+	running  string
+	began    time.Time
+	complete bool
+	failures map[string]script.Result // by keyword
+}
+
+// masterHook describes the commands of a MASTER. It reports false if they have succeeded, or if there are none.
+func (p progress) masterHook(now Present, at time.Time) (api.MasterHook, bool) {
+	first := cmp.Or(now.Hooks.Master, now.Hooks.Any)
+	if now.State != Master || first == nil {
+		return api.MasterHook{}, false
+	}
+	out := api.MasterHook{Name: now.Name, Group: now.OwnedBy, Hook: cmp.Or(p.running, first.Keyword)}
+	failure, failed := p.failures[first.Keyword]
+	if failed {
+		out.Hook, out.Result, out.Output = first.Keyword, failure.Text, display.Clean(lastLine(failure.Output))
+	}
+	switch {
+	case p.complete: // the exit status of notify is often an accident of its last line
+		out.Phase = api.HookFailed
+		return out, failed && first == now.Hooks.Master
+	case failed:
+		out.Phase = api.HookRetrying
+	case at.Sub(p.entered) < slowAfter:
+		out.Phase = api.HookStarting
+	case p.running == "":
+		out.Phase = api.HookWaiting
+	case at.Sub(p.began) < outdatedAfter:
+		out.Phase = api.HookRunning
+	default:
+		out.Phase = api.HookEndless
+	}
+	return out, true
+}
+
+// advance changes the progress, unless a newer state has begun.
+func (f *follower) advance(then Present, change func(*progress)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.progress.of.is(then) {
+		change(&f.progress)
+	}
+}
+
+// begin notes the start of a command, and marks its entry if it is a retry.
+func (p *progress) begin(entry *api.Hook) {
+	p.running, p.began = entry.Hook, time.Now()
+	if failure, failed := p.failures[entry.Hook]; failed {
+		entry.Retry, entry.Result, entry.Output = true, failure.Text, lastLine(failure.Output)
+	}
+}
+
+func (p *progress) end(keyword string, r script.Result) {
+	if r.Exited && r.Status == 0 {
+		delete(p.failures, keyword)
+	} else {
+		p.failures[keyword] = r
+	}
+}
+
+// MasterHooks lists the subjects that are MASTER, and whose commands for that have not succeeded.
+func (h *Hooks) MasterHooks() (all []api.MasterHook) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	now := time.Now()
+	for _, f := range h.followers {
+		f.mu.Lock()
+		if hook, pending := f.progress.masterHook(f.now, now); pending {
+			all = append(all, hook)
+		}
+		f.mu.Unlock()
+	}
+	slices.SortFunc(all, func(a, b api.MasterHook) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}

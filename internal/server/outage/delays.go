@@ -1,0 +1,130 @@
+package outage
+
+import (
+	"context"
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/policy/cause"
+	"slices"
+	"time"
+)
+
+// This file measures what follows a takeover: the new owner's hooks, and the move at a cloud provider.
+
+// A takeover is a group's last move, with the delays that have not ended.
+type takeover struct {
+	state.Move
+	began   time.Time // on this node's clock
+	lasting []cause.Delay
+	// endless is set if a hook may never end, so that only its end is worth a figure.
+	endless bool
+}
+
+// A delay has ended, and the history lacks it.
+type delay struct {
+	of     state.Move
+	kind   cause.Delay
+	length time.Duration
+}
+
+// sameMove also recognises a stand-in's entry, which gets its number later.
+func sameMove(a, b state.Move) bool {
+	return a.Group == b.Group && a.To == b.To && a.At.Equal(b.At) && a.Loss == b.Loss
+}
+
+// lastingIn returns the delays that an owner's report shows for a group.
+func lastingIn(h health.NodeReport, t Group) (all []cause.Delay, endless bool) {
+	for _, hook := range h.MasterHooks {
+		if hook.Group == t.Name && hook.Phase != api.HookFailed {
+			all, endless = []cause.Delay{cause.Hooks}, endless || hook.Phase == api.HookEndless
+		}
+	}
+	if slices.ContainsFunc(h.Announcers, func(a api.Announcer) bool {
+		return a.ByAPI && a.Wanted && !a.Here && slices.ContainsFunc(t.State.Instances, func(in state.Instance) bool { return in.Name == a.Instance })
+	}) {
+		all = append(all, cause.Delivery)
+	}
+	return all, endless
+}
+
+// observe takes the delays that last now, and returns those that have ended.
+func (t *takeover) observe(now time.Time, lasting []cause.Delay) (ended []delay) {
+	age := now.Sub(t.began)
+	for _, kind := range t.lasting {
+		if !slices.Contains(lasting, kind) && age >= shortestOutage {
+			ended = append(ended, delay{t.Move, kind, age})
+		}
+	}
+	// What begins later is no part of the move.
+	t.lasting = slices.DeleteFunc(lasting, func(kind cause.Delay) bool { return age > outageSlack && !slices.Contains(t.lasting, kind) })
+	return ended
+}
+
+// followTakeover measures the delays of a group's last move. It reports whether this node has to look again.
+func (r *recorder) followTakeover(t Group, reports map[string]health.Seen) bool {
+	now, last := time.Now(), r.takeovers[t.ID]
+	if !sameMove(last.Move, t.Last) {
+		if !last.endless {
+			r.outages.addDelays(last.observe(now, nil))
+		}
+		// The entry has the time of the new owner's clock. One that arrives late is not measured.
+		last = takeover{Move: t.Last, began: now.Add(-max(now.Sub(t.Last.At)-reports[r.Self].Offset, 0))}
+	}
+	owner, _ := r.Cluster().NodeByName(last.To)
+	if h := reports[owner.ID]; h.Age > policy.MaxReportAge && owner.ID != r.Self {
+		last.lasting = nil
+	} else {
+		var lasting []cause.Delay
+		lasting, last.endless = lastingIn(h.NodeReport, t)
+		r.outages.addDelays(last.observe(now, lasting))
+	}
+	r.takeovers[t.ID] = last
+	return len(last.lasting) > 0 && !last.endless
+}
+
+// recordDelays writes the delays that have ended. A note can only reach the last move to a node.
+func (r *recorder) recordDelays(ctx context.Context, t Group) {
+	for _, d := range r.outages.delaysOf(t.Name) {
+		for _, m := range slices.Backward(t.State.Moves) {
+			if m.Loss || m.To != d.of.To {
+				continue
+			}
+			if sameMove(m, d.of) && d.kind.In(m.Reason) == 0 && r.write(ctx, t, state.Command{Note: &state.NoteCommand{Group: t.Name, To: m.To, Note: d.kind.Clause(d.length)}}) {
+				r.outages.forget(d)
+			}
+			break
+		}
+	}
+}
+
+func (l *Log) addDelays(ended []delay) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.delays = append(l.delays[max(len(l.delays)+len(ended)-maxUnrecorded, 0):], ended...)
+}
+
+func (l *Log) forget(written delay) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.delays = slices.DeleteFunc(l.delays, func(d delay) bool { return d == written })
+}
+
+func (l *Log) delaysOf(group string) []delay {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(l.delays), func(d delay) bool { return d.of.Group != group })
+}
+
+// WithDelays adds to a move the delays that this node has measured, and that its entry lacks.
+func (l *Log) WithDelays(m state.Move) state.Move {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, d := range l.delays {
+		if sameMove(m, d.of) && d.kind.In(m.Reason) == 0 {
+			m.Reason += "; " + d.kind.Clause(d.length)
+		}
+	}
+	return m
+}
