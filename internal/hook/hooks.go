@@ -158,25 +158,25 @@ func (h *Hooks) notifyChanges(running, ordinary, final context.Context, file *co
 	for _, p := range now {
 		here[p.Subject] = true
 	}
-	var removed []Present
 	for _, s := range slices.SortedFunc(maps.Keys(h.known), compareSubjects) {
 		if !here[s] {
-			removed = append(removed, h.known[s])
-			h.notify(gone(h.known[s]))
+			if !h.followRename(h.known[s], now) {
+				h.notify(gone(h.known[s]))
+			}
 			delete(h.known, s)
 		}
 	}
 	for _, p := range now {
 		if _, known := h.known[p.Subject]; !known {
-			before := h.predecessors(p, removed)
+			before := h.followers[p.Subject] // it may still be running its final commands
 			f := newFollower(h)
 			h.mu.Lock()
 			h.followers[p.Subject], h.known[p.Subject] = f, Present{Subject: p.Subject}
 			h.mu.Unlock()
 			h.running.Go(func() {
 				defer close(f.ended)
-				for _, earlier := range before {
-					<-earlier.ended
+				if before != nil {
+					<-before.ended
 				}
 				f.follow(running, ordinary, final)
 			})
@@ -186,18 +186,23 @@ func (h *Hooks) notifyChanges(running, ordinary, final context.Context, file *co
 	h.sayStates()
 }
 
-// predecessors returns the followers whose final commands must end before those of a new subject begin:
-// that of the same name, and those that had its addresses under another name.
-func (h *Hooks) predecessors(p Present, removed []Present) (out []*follower) {
-	if f := h.followers[p.Subject]; f != nil {
-		out = append(out, f)
+// followRename passes the state of a subject that a reload has removed to a new one with its addresses, and
+// reports whether there is one. As under keepalived, a new name is no change of state.
+func (h *Hooks) followRename(old Present, now []Present) bool {
+	i := slices.IndexFunc(now, func(p Present) bool {
+		_, known := h.known[p.Subject]
+		inherits := func(a netip.Prefix) bool { return !a.Addr().IsLinkLocalUnicast() && slices.Contains(p.Addresses, a) }
+		return !known && p.Kind == old.Kind && slices.ContainsFunc(old.Addresses, inherits)
+	})
+	if i < 0 {
+		return false
 	}
-	for _, old := range removed {
-		if slices.ContainsFunc(old.Addresses, func(a netip.Prefix) bool { return slices.Contains(p.Addresses, a) }) {
-			out = append(out, h.followers[old.Subject])
-		}
-	}
-	return out
+	f := h.followers[old.Subject]
+	delete(h.followers, old.Subject)
+	h.record.rename(old.Subject, now[i].Name)
+	old.Subject = now[i].Subject
+	h.followers[old.Subject], h.known[old.Subject] = f, old
+	return true
 }
 
 // gone returns the final state of a subject that was removed from this node. keepalived reports

@@ -66,16 +66,17 @@ func TestLongCommandIsEndedOnlyForANewerState(t *testing.T) {
 	})
 }
 
-func TestRenamedInstanceStopsBeforeItStartsAgain(t *testing.T) {
+func TestRenamedInstanceRunsNoCommand(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(2*time.Second, 0), func(c *config.Config) {
-			c.Instances = append(c.Instances, &config.Instance{Name: "B", Hooks: hooksOf("B")})
+			c.Instances = append(c.Instances, &config.Instance{Name: "B", Hooks: hooksOf("A")})
 		})
 		defer b.end()
 		for _, name := range []string{"A", "B"} {
 			b.set(Present{Subject: Subject{Instance, name}, State: Master, Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.10/24")}})
 			time.Sleep(5 * time.Second)
 		}
-		b.want("0s A master", "5s A fault", "7s B master")
+		b.set(Present{Subject: Subject{Instance, "B"}, State: Backup})
+		b.want("0s A master", "10s A backup")
 	})
 }
