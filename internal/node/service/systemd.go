@@ -27,7 +27,7 @@ type Systemd struct{}
 func trackingUnit(name string) string { return "raftvip-track@" + name + ".service" }
 
 const shownProperties = "--property=LoadState,ActiveState,SubState,Result,Job,MainPID,NRestarts,ControlGroup," +
-	"Type,RestartMode,UnitFileState,RemainAfterExit,TriggeredBy,ExecStart,Wants"
+	"Type,RestartMode,UnitFileState,RemainAfterExit,TriggeredBy,ExecStart,ExecReload,PIDFile,NotifyAccess,Wants"
 
 // Show implements Manager.
 func (Systemd) Show(ctx context.Context, name string) (Unit, error) {
@@ -55,6 +55,7 @@ func parseUnit(out string) (u Unit, job, cgroup string) {
 	texts := map[string]*string{
 		"LoadState": &u.LoadState, "ActiveState": &u.ActiveState, "SubState": &u.SubState, "Result": &u.Result,
 		"Type": &u.Type, "RestartMode": &u.RestartMode, "UnitFileState": &u.UnitFileState, "ControlGroup": &cgroup,
+		"PIDFile": &u.PIDFile, "NotifyAccess": &u.NotifyAccess,
 	}
 	for line := range strings.Lines(out) {
 		switch key, value, _ := strings.Cut(strings.TrimSpace(line), "="); key {
@@ -74,6 +75,8 @@ func parseUnit(out string) (u Unit, job, cgroup string) {
 			}
 		case "ExecStart":
 			u.Conmon = strings.Contains(value, "--sdnotify=conmon")
+		case "ExecReload":
+			u.ReloadCommands += strings.Count(value, "{ path=")
 		case "Wants":
 			u.Wants = strings.Fields(value)
 		default:

@@ -43,6 +43,8 @@ func (a answer) refutes(marker time.Time) bool {
 type tracked struct {
 	// marker is when the marker was made, or zero if there is none.
 	marker time.Time
+	// void is a marker that still exists, but counts as removed because all processes have ended.
+	void   time.Time
 	answer answer
 	askAt  time.Time
 	// setUp is true once Track has returned, and err is its error.
@@ -57,6 +59,11 @@ type tracked struct {
 
 // see takes the present marker.
 func (t *tracked) see(marker, now time.Time) {
+	if marker.Equal(t.void) {
+		marker = time.Time{}
+	} else {
+		t.void = time.Time{}
+	}
 	if marker.Equal(t.marker) {
 		return
 	}
@@ -67,6 +74,24 @@ func (t *tracked) see(marker, now time.Time) {
 	t.askBy(now.Add(askSoon))
 	if !marker.IsZero() {
 		t.err, t.shown.Since = nil, now
+	}
+}
+
+// exit takes the kernel's report about the processes that ran under a marker. It only anticipates the removal of
+// that marker, so every other rule treats both alike.
+func (t *tracked) exit(e Exit, marker, now time.Time) {
+	if e == ExitOfAll && marker.Equal(t.marker) {
+		t.void = marker
+		t.see(marker, now)
+	}
+	t.askBy(now.Add(askSoon)) // for the cause, or for the new main process
+}
+
+// overruleExit lets a void marker count again if systemd was asked after the exit, and calls the service up.
+func (t *tracked) overruleExit(now time.Time) {
+	if marker := t.void; !marker.IsZero() && t.answer.marker.IsZero() && t.answer.settledUp() {
+		t.void = time.Time{}
+		t.see(marker, now)
 	}
 }
 

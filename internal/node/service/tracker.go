@@ -45,6 +45,8 @@ type Manager interface {
 	Show(ctx context.Context, name string) (Unit, error)
 	// Processes yields the processes in some cgroups, the youngest of each first.
 	Processes([]Cgroup) iter.Seq[Process]
+	// AwaitExit waits for the end of the main process of a unit, which must have one and a cgroup.
+	AwaitExit(ctx context.Context, u Unit) Exit
 	// Request checks a URL on the loopback once.
 	Request(ctx context.Context, url string) error
 }
@@ -71,6 +73,9 @@ type Tracker struct {
 	checked, required urlWatch
 	// unattributed is set if the kernel does not say which service a socket belongs to.
 	unattributed atomic.Bool
+	// loops and exitWatches belong to Run.
+	loops       sync.WaitGroup
+	exitWatches map[string]context.CancelFunc
 
 	mu  sync.Mutex
 	all map[string]*tracked
@@ -79,6 +84,7 @@ type Tracker struct {
 // New returns a Tracker.
 func New(c Config) *Tracker {
 	t := &Tracker{Config: c, woken: make(wait.Token, 1), all: make(map[string]*tracked), ports: portList{overflowed: make(map[uint16]time.Time)}}
+	t.exitWatches = make(map[string]context.CancelFunc)
 	t.checked = urlWatch{of: func(s state.Settings) string { return s.Check }, timeout: checkTimeout}
 	t.required = urlWatch{of: func(s state.Settings) string { return s.Require }, timeout: requireTimeout}
 	return t
@@ -203,13 +209,12 @@ func (t *Tracker) Caveat(ctx context.Context, name string) (why, fix string) {
 
 // Run tracks what the file and the cluster name until ctx ends. It costs nothing until they name something.
 func (t *Tracker) Run(ctx context.Context) {
-	var loops sync.WaitGroup
-	defer loops.Wait()
+	defer t.loops.Wait()
 	onDemand := func(loop func()) func(needed bool) {
 		var once sync.Once
 		return func(needed bool) {
 			if needed {
-				once.Do(func() { loops.Go(loop) })
+				once.Do(func() { t.loops.Go(loop) })
 			}
 		}
 	}
@@ -238,6 +243,7 @@ func (t *Tracker) dropOthers(ctx context.Context, wanted []string) {
 		if slices.Contains(wanted, name) {
 			continue
 		}
+		t.unwatchExit(name)
 		t.mu.Lock()
 		delete(t.all, name)
 		t.mu.Unlock()
@@ -253,7 +259,12 @@ func (t *Tracker) dropOthers(ctx context.Context, wanted []string) {
 func (t *Tracker) verifyDue(ctx context.Context, names []string) time.Duration {
 	var untracked []string
 	for _, name := range names {
-		if t.dueIn(name) <= 0 && t.ask(ctx, name).needsTracking() {
+		if t.dueIn(name) > 0 {
+			continue
+		}
+		s := t.ask(ctx, name)
+		t.watchExit(ctx, name, s.answer)
+		if s.needsTracking() {
 			untracked = append(untracked, name)
 		}
 	}
@@ -282,6 +293,7 @@ func (t *Tracker) ask(ctx context.Context, name string) *tracked {
 	return new(t.update(name, func(s *tracked) {
 		if err == nil {
 			s.hear(u, before.marker)
+			s.overruleExit(time.Now())
 		}
 		if now := time.Now(); err != nil || s.unsettled(now) {
 			s.askBy(now.Add(askOften))

@@ -32,6 +32,10 @@ type UnitFile struct {
 	// Conmon is set if Podman reports the unit as ready when its container has started.
 	Conmon bool
 	Wants  []string
+	// PIDFile and NotifyAccess say how another process can become the main one.
+	PIDFile, NotifyAccess string
+	// ReloadCommands counts the lines of ExecReload.
+	ReloadCommands int
 }
 
 // Absent reports whether the machine has no such service.
@@ -46,6 +50,16 @@ func (u Unit) settledUp() bool { return u.active() && (u.Job == "" || u.Job == "
 // changing reports whether the unit is on its way to another state.
 func (u Unit) changing() bool {
 	return u.Job != "" || u.ActiveState == "activating" || u.ActiveState == "deactivating"
+}
+
+// endsWithItsProcesses reports whether systemd is sure to remove the marker once the unit has no process.
+func (u Unit) endsWithItsProcesses() bool {
+	// One command of a reload may stop the server, and the next one start it.
+	emptyInReload := u.ReloadCommands > 1 && (u.Type == "forking" || u.PIDFile != "" || u.NotifyAccess == "all")
+	staysUp := u.RemainAfterExit || u.Type == "oneshot" || u.RestartMode == "direct"
+	// A waiting client starts the service again, which can cancel the stop of the tracking unit.
+	returnsAtOnce := u.Socket != ""
+	return u.active() && u.MainPID != 0 && len(u.Cgroups) > 0 && !emptyInReload && !staysUp && !returnsAtOnce
 }
 
 // cause says why a service is down, or returns "" if systemd knows no reason.

@@ -28,6 +28,8 @@ type unit struct {
 	marker                   time.Time
 	cgroup                   uint64
 	ports                    []uint16
+	// kills counts the ends of all processes that the kernel has reported.
+	kills int
 }
 
 // mark does what the tracking unit does.
@@ -62,6 +64,24 @@ func (u *Units) BeginStop(name string) { u.change(name, func(s *unit) { s.stoppi
 
 // SetUnmarked starts or crashes a service, and leaves its marker as it is.
 func (u *Units) SetUnmarked(name string, runs bool) { u.change(name, func(s *unit) { s.runs = runs }) }
+
+// Kill ends all processes of a service. Only the kernel reports that, until Set removes the marker.
+func (u *Units) Kill(name string) { u.change(name, func(s *unit) { s.runs = false; s.kills++ }) }
+
+func (s unit) mainPID() int { return 1000 + s.kills }
+
+// AwaitExit implements service.Manager.
+func (u *Units) AwaitExit(ctx context.Context, of tracker.Unit) (exit tracker.Exit) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	_ = u.Watch(ctx, func() { // it never fails
+		if u.get(of.Cgroups[0].Dir).mainPID() != of.MainPID {
+			exit = tracker.ExitOfAll
+			cancel()
+		}
+	})
+	return exit
+}
 
 // SlowDown makes each later set-up of tracking take that long.
 func (u *Units) SlowDown(by time.Duration) { u.change("", func(*unit) { u.setUpTakes = by }) }
@@ -128,7 +148,7 @@ func (u *Units) Show(_ context.Context, name string) (tracker.Unit, error) {
 	case s.stopping:
 		out.ActiveState, out.Job = "active", "stop"
 	case s.runs:
-		out.ActiveState = "active"
+		out.ActiveState, out.MainPID = "active", s.mainPID()
 	case !s.marker.IsZero():
 		out.Result = "signal"
 	}
