@@ -32,21 +32,24 @@ because no other node can take over earlier.
 
 It needs neither a daemon nor a data directory, and does nothing while a daemon runs.
 Addresses that raftvip did not add are not removed. If an address is still on an
-interface, its guard stays and stops the node from serving it.`,
+interface, its guard stays and stops the node from serving it.
+
+With more than 32 guarded interfaces, the guard's tcx links stay attached and pass every
+packet, because the kernel detaches them slowly. --all removes them too.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if all {
 				return cleanupAll(cmd, g)
 			}
-			return cleanup(cmd, g)
+			return cleanup(cmd, g, guard.Options{KeepIdleLinks: true})
 		},
 	}
-	c.Flags().BoolVar(&all, "all", false, "also remove a cloud's addresses from lo, where they serve clients while the daemon is down")
+	c.Flags().BoolVar(&all, "all", false, "also remove idle tcx links, and a cloud's addresses from lo, where they serve clients while the daemon is down")
 	return c
 }
 
 func cleanupAll(cmd *cobra.Command, g *globals) error {
-	if err := cleanup(cmd, g); err != nil {
+	if err := cleanup(cmd, g, guard.Options{}); err != nil {
 		return err
 	}
 	host, err := vip.OpenHost()
@@ -61,7 +64,7 @@ func cleanupAll(cmd *cobra.Command, g *globals) error {
 	return err
 }
 
-func cleanup(cmd *cobra.Command, g *globals) error {
+func cleanup(cmd *cobra.Command, g *globals, options guard.Options) error {
 	if err := requireRoot(); err != nil {
 		return api.WithHint(err, "run as root")
 	}
@@ -81,7 +84,7 @@ func cleanup(cmd *cobra.Command, g *globals) error {
 	if err != nil {
 		return err
 	}
-	options := guard.Options{PinDir: pins}
+	options.PinDir = pins
 	for _, l := range left {
 		options.Leftovers = append(options.Leftovers, l.Addr)
 	}

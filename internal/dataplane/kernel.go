@@ -121,7 +121,7 @@ func Open(c Config) (_ *Kernel, err error) {
 	if err != nil {
 		return nil, err
 	}
-	options := guard.Options{Kind: kind, PinDir: c.PinDir, Logger: c.Log, Leftovers: ips(left)}
+	options := guard.Options{Kind: kind, PinDir: c.PinDir, Logger: c.Log, Leftovers: ips(left), KeepIdleLinks: true}
 	if err := k.awaitLeases(options, c.Lease); err != nil {
 		return nil, fmt.Errorf("attach guard: %w", guardHint(err))
 	}

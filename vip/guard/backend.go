@@ -27,7 +27,8 @@ type backend interface {
 	settle(group uint32)
 	// attached asks the kernel whether the mechanism is attached to the device now.
 	attached(ifindex int) error
-	// ensure attaches to the device, or checks and repairs the attachment.
+	// ensure attaches to the device, or checks and repairs the attachment. The calling thread must be
+	// in the guard's namespace.
 	ensure(dev device) (change, error)
 	// detach undoes ensure. gone means that the device no longer exists.
 	detach(ifindex int, gone bool) error

@@ -39,6 +39,8 @@ type bpfBackend struct {
 	tunnel   [2]*program // in place of progs on devices without Ethernet headers
 	att      attacher
 	exempted exemptions
+	// exemptFailed means that the maps may lack a part of exempted.
+	exemptFailed bool
 
 	mu      sync.Mutex
 	vmac    map[uint32]*program      // egress programs by group

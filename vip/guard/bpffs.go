@@ -175,13 +175,20 @@ func (p *pinDir) pinMaps(m *gateMaps) error {
 	return nil
 }
 
-// remove deletes the pinned maps and the directory. It also removes the parent directories and the
-// mount if they are unused.
-func (p *pinDir) remove() error {
+func (p *pinDir) unpinMaps() error {
 	for _, name := range []string{vipsPin, deadlinesPin} {
 		if err := os.Remove(filepath.Join(p.path, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("remove pinned map: %w", err)
 		}
+	}
+	return nil
+}
+
+// remove deletes the pinned maps and the directory. It also removes the parent directories and the
+// mount if they are unused.
+func (p *pinDir) remove() error {
+	if err := p.unpinMaps(); err != nil {
+		return err
 	}
 	if err := os.Remove(p.path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remove pin directory: %w", err)

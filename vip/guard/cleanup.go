@@ -121,7 +121,8 @@ func (r *Remains) Remove() error {
 // namespace: pinned links and maps, filters, qdiscs and tables. It needs no other state.
 //
 // Options.Instance limits it to one instance; "" means all. Options.PinDir adds a location to
-// search for pins. Options.Leftovers has the same meaning as for Open. Other options are ignored.
+// search for pins. Options.Leftovers and KeepIdleLinks have the same meaning as for Open. Other
+// options are ignored.
 //
 // Cleanup skips two things and reports them after it has removed the rest. The guard of a process
 // that still exists, even a stopped one, gives ErrInUse. The guard of an address that is still on
@@ -179,16 +180,16 @@ func cleanup(opts Options, one string, ns *netNS, nl *netlink.Handle, held map[s
 		return true
 	}
 	errs = append(errs,
-		cleanPins(opts.PinDir, ns, "", match),
+		cleanPins(opts, ns, "", match),
 		removeClsact(nl, func(_ int, instance string) bool { return match(instance) }),
 		cleanTables(ns, match))
 	return errors.Join(errs...)
 }
 
 // cleanPins removes the pin directories of the matching instances in this namespace, except keep.
-func cleanPins(given string, ns *netNS, keep string, match func(instance string) bool) error {
+func cleanPins(opts Options, ns *netNS, keep string, match func(instance string) bool) error {
 	var errs []error
-	for _, b := range pinBases(given) {
+	for _, b := range pinBases(opts.PinDir) {
 		entries, err := os.ReadDir(b.dir)
 		if err != nil {
 			continue
@@ -203,7 +204,7 @@ func cleanPins(given string, ns *netNS, keep string, match func(instance string)
 			if inode == ns.inode && !match(instance) {
 				continue
 			}
-			errs = append(errs, removePinnedLinks(p.path, func(string) bool { return true }), p.remove())
+			errs = append(errs, p.clear(opts.KeepIdleLinks && inode == ns.inode))
 		}
 	}
 	return errors.Join(errs...)

@@ -35,18 +35,22 @@ func (e exemptions) serviceKeys() map[serviceKey]bool {
 }
 
 func (b *bpfBackend) exempt(e exemptions) error {
-	if e.equal(b.exempted) {
+	if e.equal(b.exempted) && !b.exemptFailed {
 		return nil
 	}
-	err := errors.Join(replaceKeys(b.maps.macs, b.exempted.ownMACs, e.ownMACs), replaceKeys(b.maps.services, b.exempted.serviceKeys(), e.serviceKeys()))
+	err := errors.Join(
+		replaceKeys(b.maps.macs, b.exempted.ownMACs, e.ownMACs, b.exemptFailed),
+		replaceKeys(b.maps.services, b.exempted.serviceKeys(), e.serviceKeys(), b.exemptFailed))
 	if err != nil {
+		b.exemptFailed = true
 		return fmt.Errorf("bpf: write the exceptions to fences: %w", err)
 	}
-	b.exempted = e
+	b.exempted, b.exemptFailed = e, false
 	return nil
 }
 
-func replaceKeys[K comparable](m *ebpf.Map, old, wanted map[K]bool) error {
+// replaceKeys writes the difference. With rewrite, it does not rely on the old keys being there.
+func replaceKeys[K comparable](m *ebpf.Map, old, wanted map[K]bool, rewrite bool) error {
 	for key := range old {
 		if wanted[key] {
 			continue
@@ -56,6 +60,9 @@ func replaceKeys[K comparable](m *ebpf.Map, old, wanted map[K]bool) error {
 		}
 	}
 	for key := range wanted {
+		if old[key] && !rewrite {
+			continue
+		}
 		if err := m.Put(key, uint8(1)); err != nil {
 			return err
 		}

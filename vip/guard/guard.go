@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // Options configure a Guard. The zero value suits one daemon per network namespace.
@@ -41,6 +42,10 @@ type Options struct {
 	// those that its guard armed. Those that are present are silent from the start until they are
 	// removed. A link-local address without a zone matches on every interface.
 	Leftovers []netip.Addr
+	// KeepIdleLinks makes Close and Cleanup quick on a host with more than 32 guarded interfaces. Their tcx
+	// links then stay attached and pass every packet. The next Open uses them, and a Cleanup without this
+	// option removes them.
+	KeepIdleLinks bool
 	// Recheck is the interval between checks of all attachments. The default is 3 s.
 	Recheck time.Duration
 	// Logger receives state changes. Nil discards them.
@@ -113,7 +118,10 @@ type Guard struct {
 	// attaching serialises checks of the devices.
 	attaching sync.Mutex
 	vmacs     map[int]uint32 // interface -> group
+	view      linkView
 	closed    bool
+
+	events linkEvents
 
 	// state protects the fields that Status reports. It is never held during a system call.
 	state      sync.Mutex
@@ -142,6 +150,7 @@ func Open(opts Options) (_ *Guard, err error) {
 		fences:  fences{written: map[netip.Addr]uint32{}},
 		vmacs:   map[int]uint32{},
 		devices: map[int]*InterfaceStatus{},
+		events:  linkEvents{woken: make(wait.Token, 1)},
 	}
 	defer func() {
 		if err != nil {
@@ -376,12 +385,21 @@ func (g *Guard) SetVMAC(ifindex int, group uint32) error {
 	}
 	g.vmacs[ifindex] = group
 	dev := device{index: ifindex, name: link.Attrs().Name, group: group, vmac: true}
-	c, err := g.backend.ensure(dev)
+	c, err := g.ensure(dev)
 	g.record(dev, c, err)
 	if err != nil {
 		return fmt.Errorf("guard: vmac: %s: %w", dev.name, err)
 	}
 	return nil
+}
+
+// ensure attaches to one device, from any thread.
+func (g *Guard) ensure(dev device) (c change, err error) {
+	err = g.ns.do(func() error {
+		c, err = g.backend.ensure(dev)
+		return err
+	})
+	return c, err
 }
 
 var errClosed = errors.New("guard is closed")

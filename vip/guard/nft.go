@@ -393,6 +393,12 @@ func (b *nftBackend) attached(ifindex int) error {
 func (b *nftBackend) ensure(dev device) (change, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	name, known := b.devs[dev.index]
+	group, vmac := b.vmacs[dev.index]
+	same := name == dev.name && vmac == dev.vmac && group == dev.group
+	if same && b.hooked(dev.index) == nil {
+		return unchanged, nil // without listing the chains of all other devices
+	}
 	have, err := b.chains()
 	if err != nil {
 		return unchanged, err
@@ -406,9 +412,6 @@ func (b *nftBackend) ensure(dev device) (change, error) {
 			return unchanged, err
 		}
 	}
-	name, known := b.devs[dev.index]
-	group, vmac := b.vmacs[dev.index]
-	same := name == dev.name && vmac == dev.vmac && group == dev.group
 	if complete && same {
 		return unchanged, nil
 	}

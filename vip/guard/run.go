@@ -8,7 +8,6 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/syserr"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -20,22 +19,20 @@ func (g *Guard) Run(ctx context.Context) error {
 	eg, ctx := errgroup.WithContext(ctx)
 	eg.Go(func() error { return g.backend.run(ctx) })
 	eg.Go(func() error { return g.follow(ctx) })
+	if g.attaches() {
+		eg.Go(func() error { g.watchLinks(ctx); return nil })
+	}
 	return eg.Wait()
 }
 
-// follow runs Check at once, after every link event, and periodically. If the subscription fails,
-// the periodic check remains.
+// follow checks all devices at once and periodically, and a single one after its link event.
 func (g *Guard) follow(ctx context.Context) error {
 	ticks := wait.NewTicker(g.opts.Recheck)
 	defer ticks.Stop()
-	var events <-chan netlink.LinkUpdate
-	if g.attaches() {
-		events = g.subscribe(ctx)
-	}
-	last := ""
+	last, next := "", scope{verify: true}
 	for {
 		text := ""
-		if err := g.Check(); err != nil {
+		if err := g.check(next); err != nil {
 			text = err.Error()
 		}
 		if text != last && ctx.Err() == nil {
@@ -49,14 +46,10 @@ func (g *Guard) follow(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-ticks.C:
-			if events == nil && g.attaches() {
-				events = g.subscribe(ctx)
-			}
-		case _, ok := <-events:
-			if !ok {
-				events = nil // Resubscribe at the next tick; Check covers the lost events.
-			}
-			drain(events)
+			next = g.events.take()
+			next.verify = true
+		case <-g.events.woken:
+			next = g.events.take()
 		}
 	}
 }
@@ -67,46 +60,10 @@ func (g *Guard) attaches() bool {
 	return k != Lifetime && k != Off
 }
 
-// drain discards queued events, because one check covers them all.
-func drain(events <-chan netlink.LinkUpdate) {
-	for {
-		select {
-		case _, ok := <-events:
-			if !ok {
-				return
-			}
-		default:
-			return
-		}
-	}
-}
-
-// subscribe returns link events until ctx ends, or nil if it cannot subscribe.
-func (g *Guard) subscribe(ctx context.Context) <-chan netlink.LinkUpdate {
-	g.attaching.Lock() // Keeps Close from closing the namespace.
-	defer g.attaching.Unlock()
-	if g.isClosed() {
-		return nil
-	}
-	ch := make(chan netlink.LinkUpdate, 64)
-	err := g.ns.do(func() error {
-		return netlink.LinkSubscribeWithOptions(ch, ctx.Done(), netlink.LinkSubscribeOptions{
-			ErrorCallback: func(err error) {
-				if ctx.Err() == nil && !errors.Is(err, unix.ENOBUFS) {
-					g.log.Debug("guard link events", "err", err)
-				}
-			},
-		})
-	})
-	if err != nil {
-		g.log.Warn("guard cannot follow link events; new interfaces are found by the periodic check", "err", err)
-		return nil
-	}
-	return ch
-}
-
 // Check verifies and repairs all attachments now. The error names every unguarded interface.
-func (g *Guard) Check() error {
+func (g *Guard) Check() error { return g.check(everything) }
+
+func (g *Guard) check(s scope) error {
 	g.attaching.Lock()
 	defer g.attaching.Unlock()
 	if g.isClosed() {
@@ -115,33 +72,37 @@ func (g *Guard) Check() error {
 	if !g.attaches() {
 		return g.retire(nil)
 	}
-	return errors.Join(g.removeCopy(), g.reconcile(), g.sweep(), g.checkFences())
+	return errors.Join(g.removeCopy(), g.reconcile(s), g.sweep(), g.checkFences())
 }
 
 // reconcile attaches to the devices that are wanted and detaches from the others.
 // The caller holds attaching.
-func (g *Guard) reconcile() error {
-	links, err := listLinks(g.nl)
+func (g *Guard) reconcile(s scope) error {
+	return g.ns.do(func() error { return g.reconcileHere(s) })
+}
+
+// reconcileHere is reconcile on a thread in the guard's namespace.
+func (g *Guard) reconcileHere(s scope) error {
+	links, err := g.view.update(g.nl, s, g.opts.Now())
 	if err != nil {
 		return err
 	}
-	exists := map[int]bool{}
-	for _, l := range links {
-		exists[l.Attrs().Index] = true
-	}
-	wanted := map[int]bool{}
 	learnErr := g.learnMACs(links) // before a fence sees a device's frames
 	var errs []error
 	devices, err := g.withInherited(links, selectDevices(links, g.opts.Interfaces, !g.opts.NoLocal))
 	if err != nil {
 		return err
 	}
+	wanted, gone := make(map[int]bool, len(devices)), map[int]bool{}
 	for _, dev := range devices {
 		wanted[dev.index] = true
+		if !s.verify && !s.changed[dev.index] && g.Covers(dev.index) == nil {
+			continue
+		}
 		dev.group, dev.vmac = g.vmacs[dev.index]
 		c, err := g.backend.ensure(dev)
 		if err != nil && g.vanished(dev.index) {
-			wanted[dev.index], exists[dev.index] = false, false
+			wanted[dev.index], gone[dev.index] = false, true
 			continue
 		}
 		g.record(dev, c, err)
@@ -152,16 +113,19 @@ func (g *Guard) reconcile() error {
 		if wanted[i] {
 			continue
 		}
-		if exists[i] && !attachedAll {
+		exists := g.view.has(i) && !gone[i]
+		if exists && !attachedAll {
 			continue // The device that replaces this one may be the one that failed to attach.
 		}
-		if err := g.leave(i, exists[i]); err != nil {
+		if err := g.leave(i, exists); err != nil {
 			errs = append(errs, err)
 		}
 	}
-	g.state.Lock()
-	g.checked = g.opts.Now()
-	g.state.Unlock()
+	if s.verify {
+		g.state.Lock()
+		g.checked = g.opts.Now()
+		g.state.Unlock()
+	}
 	return errors.Join(append(errs, learnErr)...)
 }
 

@@ -128,7 +128,7 @@ func (g *Guard) openBPF(k Kind) (backend, error) {
 		b.release()
 		return nil, err
 	}
-	b.att = newTCXAttacher(g.ns, pins)
+	b.att = newTCXAttacher(pins, g.opts.KeepIdleLinks)
 	g.pinPath = pins.path
 	return b, nil
 }
@@ -147,7 +147,7 @@ func (g *Guard) start(inherited []netip.Addr) error {
 	if err := g.probe(); err != nil {
 		return err
 	}
-	if err := g.reconcile(); err != nil {
+	if err := g.reconcile(everything); err != nil {
 		return err
 	}
 	return g.backend.finish()
@@ -161,7 +161,7 @@ func (g *Guard) probe() error {
 		return fmt.Errorf("find loopback: %w", err)
 	}
 	dev := device{index: lo.Attrs().Index, name: lo.Attrs().Name}
-	if _, err := g.backend.ensure(dev); err != nil {
+	if _, err := g.ensure(dev); err != nil {
 		return err
 	}
 	if g.opts.NoLocal {
@@ -175,7 +175,7 @@ func (g *Guard) probe() error {
 func (g *Guard) removeOthers(k Kind) error {
 	mine := func(inst string) bool { return inst == g.opts.Instance }
 	var errs []error
-	errs = append(errs, cleanPins(g.opts.PinDir, g.ns, g.pinPath, mine))
+	errs = append(errs, cleanPins(g.opts, g.ns, g.pinPath, mine))
 	if k == BPFClsact && g.pinPath != "" {
 		errs = append(errs, removePinnedLinks(g.pinPath, func(string) bool { return true }))
 	}

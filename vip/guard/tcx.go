@@ -23,9 +23,9 @@ const (
 // A tcxAttacher attaches tcx links (documented since Linux 6.6) and pins them in a bpffs. An
 // unpinned link is removed when the process exits, so the guard would fail open.
 type tcxAttacher struct {
-	ns     *netNS
-	pins   *pinDir
-	shared bool // another mechanism has its maps in the pin directory
+	pins     *pinDir
+	shared   bool // another mechanism has its maps in the pin directory
+	keepIdle bool // see Options.KeepIdleLinks
 
 	mu    sync.Mutex // protects links; never held while attaching
 	links map[hook]*tcxLink
@@ -53,8 +53,8 @@ type tcxLink struct {
 	prog ebpf.ProgramID
 }
 
-func newTCXAttacher(ns *netNS, pins *pinDir) *tcxAttacher {
-	return &tcxAttacher{ns: ns, pins: pins, links: map[hook]*tcxLink{}}
+func newTCXAttacher(pins *pinDir, keepIdle bool) *tcxAttacher {
+	return &tcxAttacher{pins: pins, keepIdle: keepIdle, links: map[hook]*tcxLink{}}
 }
 
 func tcxAttachType(dir direction) ebpf.AttachType {
@@ -69,36 +69,29 @@ func (a *tcxAttacher) path(k hook) string {
 }
 
 func (a *tcxAttacher) ensure(dev device, dir direction, p *program) (change, error) {
-	k := hook{dev.index, dir}
-	done := unchanged
-	err := a.ns.do(func() error {
-		l := a.held(k)
-		if l == nil {
-			l = a.adopt(k)
-			done = adopted
-		}
-		if l == nil {
-			done = attached
-			return a.attach(k, p.Program, a.path(k))
-		}
-		if err := l.use(p); err != nil {
-			return fmt.Errorf("bpf: %s %s: %w", dev.name, dir, err)
-		}
-		a.hold(k, l)
-		first, err := a.first(k, l.id)
-		if err != nil {
-			return err
-		}
-		if !first {
-			done = repaired
-			return a.reattach(k, l, p)
-		}
-		return nil
-	})
+	done, err := a.ensureLink(hook{dev.index, dir}, p)
 	if err != nil {
 		return done, fmt.Errorf("%s %s: %w", dev.name, dir, err)
 	}
 	return done, nil
+}
+
+func (a *tcxAttacher) ensureLink(k hook, p *program) (change, error) {
+	l, done := a.held(k), unchanged
+	if l == nil {
+		l, done = a.adopt(k), adopted
+	}
+	if l == nil {
+		return attached, a.attach(k, p.Program, a.path(k))
+	}
+	if err := l.use(p); err != nil {
+		return done, fmt.Errorf("bpf: %w", err)
+	}
+	a.hold(k, l)
+	if first, err := a.first(k, l.id); first || err != nil {
+		return done, err
+	}
+	return repaired, a.reattach(k, l, p)
 }
 
 // use makes p the link's program. The replacement is atomic.
@@ -282,6 +275,10 @@ func (a *tcxAttacher) attached(ifindex int, dir direction) error {
 }
 
 func (a *tcxAttacher) close() error {
+	if a.keepIdle && !a.shared && len(a.links) > maxDetached {
+		a.abandon()
+		return a.pins.clear(true)
+	}
 	var errs []error
 	for k := range a.links {
 		errs = append(errs, a.detach(k.ifindex, k.dir, false))

@@ -34,6 +34,10 @@ func Retry[T any](dump func() (T, error)) (T, error) {
 	}
 }
 
+// PollPause is the shortest time between two polls of that many links. It keeps the cost of polling
+// the same on a host with thousands of them.
+func PollPause(links int) time.Duration { return time.Duration(links) * 250 * time.Millisecond }
+
 // onePart is how many addresses always fit into the first part of a dump, which has about a page.
 const onePart = 24
 

@@ -25,9 +25,21 @@ const gather = time.Millisecond
 // thread, until ctx ends. It then returns nil. It calls snapshot to read the whole state at the start,
 // and again whenever the kernel has dropped messages.
 func Follow(ctx context.Context, snapshot func() error, event func(syscall.NetlinkMessage), groups ...uint) error {
-	s, err := nl.Subscribe(unix.NETLINK_ROUTE, groups...)
+	s, err := Subscribe(groups...)
 	if err != nil {
 		return err
+	}
+	return s.Follow(ctx, snapshot, event)
+}
+
+// A Socket is a subscription that any thread can follow.
+type Socket struct{ file *os.File }
+
+// Subscribe joins multicast groups in the network namespace of the calling thread. The caller must call Follow.
+func Subscribe(groups ...uint) (*Socket, error) {
+	s, err := nl.Subscribe(unix.NETLINK_ROUTE, groups...)
+	if err != nil {
+		return nil, err
 	}
 	defer s.Close()
 	// Forcing needs CAP_NET_ADMIN; a smaller buffer means more snapshots.
@@ -35,13 +47,17 @@ func Follow(ctx context.Context, snapshot func() error, event func(syscall.Netli
 	// Duplicate the descriptor as an os.File, which supports read deadlines.
 	fd, err := unix.FcntlInt(uintptr(s.GetFd()), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	f := os.NewFile(uintptr(fd), "route netlink events")
-	defer func() { _ = f.Close() }()
-	stop := context.AfterFunc(ctx, func() { _ = f.SetReadDeadline(time.Unix(1, 0)) })
+	return &Socket{os.NewFile(uintptr(fd), "route netlink events")}, nil
+}
+
+// Follow is like the function Follow, and closes the socket when it returns.
+func (s *Socket) Follow(ctx context.Context, snapshot func() error, event func(syscall.NetlinkMessage)) error {
+	defer func() { _ = s.file.Close() }()
+	stop := context.AfterFunc(ctx, func() { _ = s.file.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
-	return read(ctx, f, snapshot, event)
+	return read(ctx, s.file, snapshot, event)
 }
 
 // Notify is Follow for a caller that reads the whole state after every change.
