@@ -201,7 +201,7 @@ func OpenNode(o Options) (*Node, error) {
 		return nil, err
 	}
 	if o.Machine == nil {
-		o.Machine = machine.Read
+		o.Machine = machine.NewPoller().Read
 	}
 	claim, err := o.DataDir.Claim(o.Identity.Name, o.Machine())
 	rolledBack := o.OpenRolledBack && errors.Is(err, store.ErrRolledBack)

@@ -3,12 +3,16 @@
 package vip_test
 
 import (
+	"errors"
 	"net"
+	"reflect"
 	"testing"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/nldump"
+	"github.com/raftvip/raftvip/vip"
 )
 
 // A deletion during a dump makes the kernel skip addresses that have not changed. Links returns all
@@ -44,4 +48,26 @@ func TestNetnsListingDuringDeletions(t *testing.T) {
 		}
 	}
 	l.must(<-deleted)
+}
+
+func TestNetnsOneLinkIsAsInTheList(t *testing.T) {
+	l := newLab(t)
+	lo, err := netlink.LinkByName("lo")
+	l.must(err)
+	l.must(netlink.LinkSetUp(lo))
+	for i := range byte(200) { // more than one part of a dump
+		for _, ip := range []net.IP{{10, 1, 0, i}, {0: 0xfd, 1: 9, 15: i}} {
+			addr := &netlink.Addr{IPNet: netlink.NewIPNet(ip), Flags: unix.IFA_F_NODAD}
+			l.must(netlink.AddrAdd(lo, addr))
+			t.Cleanup(func() { l.must(netlink.AddrDel(lo, addr)) })
+		}
+	}
+	all, err := l.host.Links()
+	l.must(err)
+	if one, err := l.host.Link(lo.Attrs().Index); err != nil || len(one.Addresses) < 400 || !reflect.DeepEqual(one, all[0]) {
+		t.Errorf("%+v, %v; want %+v", one, err, all[0])
+	}
+	if _, err := l.host.Link(1 << 20); !errors.Is(err, vip.ErrGone) {
+		t.Errorf("a missing link: %v", err)
+	}
 }

@@ -42,6 +42,8 @@ func OpenHost() (*Netlink, error) {
 	}
 	// Ask for the kernel's error text, which old kernels lack.
 	_ = s.SetExtAck(true)
+	// Without this (before Linux 4.20), a dump for one link has the addresses of all.
+	_ = unix.SetsockoptInt(s.GetFd(), unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1)
 	h.list = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: s}}
 	return h, nil
 }
@@ -104,6 +106,44 @@ func (h *Netlink) Links() ([]Link, error) {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
 	return links, nil
+}
+
+// Link returns one link with its addresses, or ErrGone. Its cost does not depend on the other links.
+func (h *Netlink) Link(index int) (Link, error) {
+	l, err := h.bareLink(index)
+	if err == nil {
+		filter := nl.NewIfAddrmsg(unix.AF_UNSPEC)
+		filter.Index = uint32(index)
+		err = h.dump(unix.RTM_GETADDR, unix.RTM_NEWADDR, filter, func(b []byte) error {
+			on, a, err := parseAddrMessage(b)
+			if on == index && err == nil {
+				l.Addresses = append(l.Addresses, a)
+			}
+			return err
+		})
+	}
+	if errors.Is(err, unix.ENODEV) {
+		err = ErrGone
+	}
+	if err != nil {
+		return Link{}, fmt.Errorf("read link %d: %w", index, err)
+	}
+	return l, nil
+}
+
+func (h *Netlink) bareLink(index int) (Link, error) {
+	req, which := nl.NewNetlinkRequest(unix.RTM_GETLINK, 0), nl.NewIfInfomsg(unix.AF_UNSPEC)
+	req.Sockets, which.Index = h.list, int32(index)
+	req.AddData(which)
+	msgs, err := req.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWLINK)
+	if err != nil {
+		return Link{}, err
+	}
+	if len(msgs) != 1 {
+		return Link{}, unix.EBADMSG
+	}
+	l, _, err := parseLinkMessage(msgs[0])
+	return l, err
 }
 
 // SetUp implements Host.

@@ -70,16 +70,16 @@ type Network interface {
 // Linux returns the Env of this machine.
 func Linux(log *slog.Logger) Env {
 	return Env{
-		Log: log, Machine: linux{}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{},
+		Log: log, Machine: linux{machine.NewPoller()}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{},
 		Service: systemd.Socket{}, Units: service.Systemd{}, Sockets: &tcpport.Diag{}, Knocks: knock.Linux{},
 		ShuttingDown: systemctl.ShuttingDown,
 	}
 }
 
-type linux struct{}
+type linux struct{ facts *machine.Poller }
 
 func (linux) OpenKernel(c dataplane.Config) (*dataplane.Kernel, error) { return dataplane.Open(c) }
-func (linux) Facts() machine.Facts                                     { return machine.Read() }
+func (l linux) Facts() machine.Facts                                   { return l.facts.Read() }
 func (linux) Platform() machine.Platform                               { return machine.OnPlatform() }
 func (linux) Keepalived() []keepalived.Process                         { return keepalived.Find() }
 func (linux) Port() net.Listener                                       { return nil }

@@ -6,6 +6,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -15,17 +17,45 @@ import (
 )
 
 // Read returns the facts of this machine, or of this network namespace of it.
-func Read() Facts {
+func Read() Facts { return NewPoller().Read() }
+
+// A Poller reads the facts again and again. The more interfaces the machine has, the less often it lists them.
+type Poller struct {
+	list func() ([]netlink.Link, error)
+
+	mu       sync.Mutex
+	listAt   time.Time
+	hardware []string
+	device   bool
+}
+
+// NewPoller returns a Poller that has read nothing yet.
+func NewPoller() *Poller { return &Poller{list: netlink.LinkList} }
+
+// Read is like the function Read.
+func (p *Poller) Read() Facts {
 	f := Facts{
 		MachineID:   first("/etc/machine-id", "/var/lib/dbus/machine-id"),
 		ProductUUID: strings.ToLower(first("/sys/class/dmi/id/product_uuid")),
 		// A board without a number reports zeros.
 		Serial: strings.TrimLeft(strings.TrimRight(first("/sys/firmware/devicetree/base/serial-number"), "\x00"), "0"),
 	}
-	links, err := nldump.Retry(netlink.LinkList)
-	if err != nil {
-		return f
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if now := time.Now(); !now.Before(p.listAt) {
+		links, err := nldump.Retry(p.list)
+		if err != nil {
+			return f
+		}
+		p.hardware, p.device = hardwareOf(links)
+		p.listAt = now.Add(nldump.PollPause(len(links)))
 	}
+	f.Hardware, f.Device = slices.Clone(p.hardware), p.device
+	return f
+}
+
+// hardwareOf returns Facts.Hardware and Facts.Device.
+func hardwareOf(links []netlink.Link) (hardware []string, device bool) {
 	for _, l := range links {
 		a := l.Attrs()
 		hw := a.PermHWAddr
@@ -35,13 +65,10 @@ func Read() Facts {
 		if a.Flags&net.FlagLoopback != 0 || len(hw) != 6 || !physical(l.Type()) || vmac.Ours(l) {
 			continue
 		}
-		f.Device = f.Device || a.ParentDev != ""
-		if text := hw.String(); !slices.Contains(f.Hardware, text) {
-			f.Hardware = append(f.Hardware, text)
-		}
+		hardware, device = append(hardware, hw.String()), device || a.ParentDev != ""
 	}
-	slices.Sort(f.Hardware)
-	return f
+	slices.Sort(hardware)
+	return slices.Compact(hardware), device
 }
 
 // DirectoryID returns the volume, inode and birth time of a directory, or "" if its file system has no

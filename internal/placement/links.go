@@ -2,7 +2,9 @@ package placement
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"maps"
 	"reflect"
 	"slices"
 	"sync"
@@ -17,7 +19,7 @@ import (
 // vip.AddrProtocol marks the others, and must never change.
 const Loopback, LoopbackProtocol = "lo", vip.AddrProtocol + 2
 
-// linkPoll is how often the interfaces are polled, for the few settings that change without a kernel event.
+// linkPoll is how often the interfaces are polled at most, for the few settings that change without a kernel event.
 const linkPoll = 10 * time.Second
 
 // linkPause is the shortest time between two queries that events cause.
@@ -28,15 +30,27 @@ type Links struct {
 	log  *slog.Logger
 	host interface{ Links() ([]vip.Link, error) }
 	// stale holds a signal after an event.
-	stale chan struct{}
+	stale wait.Token
+	// reading keeps an older answer of the kernel from replacing a newer one.
+	reading wait.Mutex
 
 	mu   sync.Mutex
 	list []vip.Link
+	// changed has the indexes that events have named since they were read. lost means that any link may have changed.
+	changed map[int]bool
+	lost    bool
 }
+
+// A LinkReader is a host that can read a single link.
+type LinkReader interface {
+	Link(index int) (vip.Link, error)
+}
+
+var _ LinkReader = (*vip.Netlink)(nil)
 
 // NewLinks makes the list of the host's interfaces. logger may not be nil.
 func NewLinks(host interface{ Links() ([]vip.Link, error) }, logger *slog.Logger) *Links {
-	return &Links{host: host, log: logger, stale: make(chan struct{}, 1)}
+	return &Links{host: host, log: logger, stale: make(wait.Token, 1), changed: make(map[int]bool)}
 }
 
 // Run refreshes the list of interfaces until ctx ends, so that a takeover need not query the kernel
@@ -44,12 +58,16 @@ func NewLinks(host interface{ Links() ([]vip.Link, error) }, logger *slog.Logger
 func (l *Links) Run(ctx context.Context) {
 	ticks := wait.NewTicker(linkPoll)
 	defer ticks.Stop()
-	for {
+	for polled := time.Now(); ; {
 		select {
 		case <-ticks.C:
-			l.Refresh()
+			if time.Since(polled) >= nldump.PollPause(len(l.known())) {
+				polled = time.Now()
+				l.note(vip.Event{Kind: vip.Snapshot})
+			}
+			l.catchUp()
 		case <-l.stale:
-			if l.Refresh(); wait.Sleep(ctx, linkPause) != nil {
+			if l.catchUp(); wait.Sleep(ctx, linkPause) != nil {
 				return
 			}
 		case <-ctx.Done():
@@ -60,46 +78,114 @@ func (l *Links) Run(ctx context.Context) {
 
 // Beside returns a host whose watchers also keep the list fresh. A node whose link has just
 // returned could otherwise not take over until the next poll.
-func (l *Links) Beside(host vip.Host) vip.Host { return watchedHost{host, l.stale} }
+func (l *Links) Beside(host vip.Host) vip.Host { return watchedHost{host, l} }
 
 type watchedHost struct {
 	vip.Host
-	stale chan struct{}
+	links *Links
 }
 
 func (h watchedHost) Watch(ctx context.Context, sink func(vip.Event)) error {
 	return h.Host.Watch(ctx, func(e vip.Event) {
 		if sink(e); e.Address.Protocol != vip.AddrProtocol {
-			wait.Notify(h.stale)
+			h.links.note(e)
+			h.links.stale.Notify()
 		}
 	})
 }
 
+// note records which link to read. The event itself lacks the order of the addresses, and whether IPv6 is disabled.
+func (l *Links) note(e vip.Event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if e.Kind == vip.Snapshot {
+		l.lost = true
+	} else {
+		l.changed[e.Link.Index] = true
+	}
+}
+
+// catchUp reads the links that have changed, or else all.
+func (l *Links) catchUp() {
+	l.mu.Lock()
+	changed, lost := slices.Sorted(maps.Keys(l.changed)), l.lost
+	clear(l.changed)
+	l.lost = false
+	l.mu.Unlock()
+	if lost || len(changed) > 0 && !l.reread(changed) {
+		l.Refresh()
+	}
+}
+
+// reread replaces some links in the list, and reports whether it could.
+func (l *Links) reread(indexes []int) bool {
+	l.reading.Lock()
+	defer l.reading.Unlock()
+	host, can := l.host.(LinkReader)
+	links := slices.Clone(l.known())
+	if !can || links == nil {
+		return false
+	}
+	differs := false
+	for _, index := range indexes {
+		link, err := host.Link(index)
+		link = withoutOwn(link)
+		gone, at := errors.Is(err, vip.ErrGone), slices.IndexFunc(links, func(l vip.Link) bool { return l.Index == index })
+		switch {
+		case gone && at < 0:
+		case gone:
+			links, differs = slices.Delete(links, at, at+1), true
+		case err != nil:
+			return false
+		case at < 0:
+			links, differs = append(links, link), true
+		case !reflect.DeepEqual(links[at], link):
+			links[at], differs = link, true
+		}
+	}
+	if differs {
+		l.store(links)
+	}
+	return true
+}
+
 // Refresh queries the kernel now. It returns nil if the query fails.
 func (l *Links) Refresh() []vip.Link {
+	l.reading.Lock()
+	defer l.reading.Unlock()
 	links, err := l.host.Links()
-	if nldump.Interrupted(err) {
-		wait.Notify(l.stale)
-		return l.known() // many addresses are changing, as in a takeover
-	}
 	if err != nil {
+		l.note(vip.Event{Kind: vip.Snapshot})
+		if nldump.Interrupted(err) {
+			l.stale.Notify()
+			return l.known() // many addresses are changing, as in a takeover
+		}
 		l.log.Error("cannot list the interfaces", "error", err)
 		return nil
 	}
 	for i := range links {
-		for k := range links[i].Addresses {
-			links[i].Addresses[k].Lifetime = 0 // it counts down, and nothing here depends on it
-		}
-		links[i].Addresses = slices.DeleteFunc(links[i].Addresses, func(a vip.KernelAddress) bool {
-			return a.Protocol == vip.AddrProtocol || a.Protocol == LoopbackProtocol
-		})
+		links[i] = withoutOwn(links[i])
 	}
+	if !reflect.DeepEqual(l.known(), links) {
+		l.store(links) // an unchanged list keeps its slice, so cached results stay valid
+	}
+	return l.known()
+}
+
+func withoutOwn(l vip.Link) vip.Link {
+	for i := range l.Addresses {
+		l.Addresses[i].Lifetime = 0 // it counts down, and nothing here depends on it
+	}
+	l.Addresses = slices.DeleteFunc(l.Addresses, func(a vip.KernelAddress) bool {
+		return a.Protocol == vip.AddrProtocol || a.Protocol == LoopbackProtocol
+	})
+	return l
+}
+
+func (l *Links) store(links []vip.Link) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.list == nil || !reflect.DeepEqual(l.list, links) {
-		l.list = links // an unchanged list keeps its slice, so cached results stay valid
-	}
-	return l.list
+	l.list = links
 }
 
 // known returns the interfaces as they were last seen, nil if they never were.

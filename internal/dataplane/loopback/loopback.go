@@ -26,13 +26,9 @@ const journalFile = "loopback.json"
 // Set makes wanted the only addresses of this package on lo. It returns those that it has removed, and why
 // a wanted one is missing. A copy that other software has added serves as well, and is never removed.
 func Set(host vip.Host, dataDir string, wanted []netip.Addr) (removed []netip.Addr, missing map[netip.Addr]string, err error) {
-	links, err := host.Links()
+	lo, err := read(host)
 	if err != nil {
 		return nil, nil, fmt.Errorf("list the interfaces: %w", err)
-	}
-	var lo vip.Link
-	if i := slices.IndexFunc(links, func(l vip.Link) bool { return l.Name == placement.Loopback }); i >= 0 {
-		lo = links[i]
 	}
 	var journal []netip.Addr
 	path := filepath.Join(dataDir, journalFile)
@@ -55,6 +51,19 @@ func Set(host vip.Host, dataDir string, wanted []netip.Addr) (removed []netip.Ad
 		}
 	}
 	return removed, missing, err
+}
+
+// read returns lo. Set runs every second, so it avoids a list of all links where the host can.
+func read(host vip.Host) (vip.Link, error) {
+	if one, can := host.(placement.LinkReader); can {
+		const index = 1 // in every network namespace
+		return one.Link(index)
+	}
+	links, err := host.Links()
+	if i := slices.IndexFunc(links, func(l vip.Link) bool { return l.Name == placement.Loopback }); i >= 0 {
+		return links[i], err
+	}
+	return vip.Link{}, err
 }
 
 // plan returns the changes, and the addresses that are this package's before or after them.

@@ -1,10 +1,12 @@
 package loopback
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 	"testing"
 
+	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/viptest"
 )
 
@@ -20,5 +22,22 @@ func TestOnlyOwnCopiesAreRemoved(t *testing.T) {
 		if removed, _, err := Set(host, dir, nil); !slices.Equal(removed, all[1:]) || err != nil || len(host.Has("lo")) != 1 {
 			t.Errorf("without marks: %t; removed %v, and left %v: %v", noMarks, removed, host.Has("lo"), err)
 		}
+	}
+}
+
+// A crowdedHost has too many links to list.
+type crowdedHost struct{ *viptest.Host }
+
+func (crowdedHost) Links() ([]vip.Link, error) { return nil, errors.New("all links were listed") }
+
+func (h crowdedHost) Link(index int) (vip.Link, error) {
+	all, err := h.Host.Links()
+	return all[index-1], err
+}
+
+func TestOnlyTheLoopbackIsRead(t *testing.T) {
+	host := crowdedHost{viptest.NewHost(&viptest.Trace{}, "lo")}
+	if _, _, err := Set(host, t.TempDir(), []netip.Addr{netip.MustParseAddr("10.0.0.50")}); err != nil || len(host.Has("lo")) != 1 {
+		t.Errorf("lo has %v: %v", host.Has("lo"), err)
 	}
 }
