@@ -118,6 +118,8 @@ func TestOldPairDataDirectoriesOpen(t *testing.T) {
 		"6c70adf5-lan": pair.Out, "6c70adf5-register": pair.Shared,
 		"663eb8be-lan": pair.Out, "663eb8be-register": pair.Shared, "663eb8be-service": pair.Out,
 		"55039196-lan": pair.Out, "55039196-register": pair.Shared, "55039196-service": pair.Out, "55039196-settings": pair.Out,
+		"65ed2457-lan": pair.Out, "65ed2457-register": pair.Shared, "65ed2457-service": pair.Out, "65ed2457-settings": pair.Out,
+		"65ed2457-cloud": pair.Out,
 	} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()

@@ -170,7 +170,7 @@ func requireFacts(t *testing.T, b *backup.Backup, want []string) {
 	}
 }
 
-// requireSettings wants what record.sh gives to "raftvip set", if the archive is of that kind.
+// requireSettings wants what record.sh gives to "raftvip set" or to --cloud, if the archive is of that kind.
 func requireSettings(t *testing.T, archive string, nodes ...*cluster.Node) {
 	t.Helper()
 	want := state.Settings{
@@ -178,7 +178,11 @@ func requireSettings(t *testing.T, archive string, nodes ...*cluster.Node) {
 		Drain: 45 * time.Second, StatusPage: "127.0.0.1:7356", Timeout: 1500 * time.Millisecond, PauseResets: 1,
 	}
 	for _, n := range nodes {
-		if got := must(n.Backup())(t).Default().State.Settings; strings.HasSuffix(archive, "-settings") && got != want {
+		got := must(n.Backup())(t).Default().State.Settings
+		if strings.HasSuffix(archive, "-cloud") && got.Cloud != "aws" {
+			t.Errorf("the cloud is %q, want aws", got.Cloud)
+		}
+		if strings.HasSuffix(archive, "-settings") && got != want {
 			t.Errorf("the settings are %+v, want %+v", got, want)
 		}
 	}
@@ -238,7 +242,7 @@ func requireCommit(t *testing.T, nodes ...*cluster.Node) {
 // TestOldDataDirectoriesOpen opens the data directories of each old version, finds all that the old
 // version reported, and runs the cluster from them.
 func TestOldDataDirectoriesOpen(t *testing.T) {
-	for _, version := range []string{"c9b7863", "262af67", "5ed6bda", "6c70adf5-voters", "663eb8be-voters", "55039196-voters"} {
+	for _, version := range []string{"c9b7863", "262af67", "5ed6bda", "6c70adf5-voters", "663eb8be-voters", "55039196-voters", "65ed2457-voters"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			dir := unpack(t, "testdata/written/"+version+".tar.gz")
@@ -271,6 +275,10 @@ func TestOldBackupsRecover(t *testing.T) {
 		"55039196-voters/lb1.backup", "55039196-voters/lb2.backup", "55039196-voters/lb3.backup",
 		"55039196-lan/lb1.backup", "55039196-lan/lb2.backup", "55039196-register/lb1.backup", "55039196-register/lb2.backup",
 		"55039196-service/lb1.backup", "55039196-service/lb2.backup", "55039196-settings/lb1.backup", "55039196-settings/lb2.backup",
+		"65ed2457-voters/lb1.backup", "65ed2457-voters/lb2.backup", "65ed2457-voters/lb3.backup",
+		"65ed2457-lan/lb1.backup", "65ed2457-lan/lb2.backup", "65ed2457-register/lb1.backup", "65ed2457-register/lb2.backup",
+		"65ed2457-service/lb1.backup", "65ed2457-service/lb2.backup", "65ed2457-settings/lb1.backup", "65ed2457-settings/lb2.backup",
+		"65ed2457-cloud/lb1.backup", "65ed2457-cloud/lb2.backup",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -3,10 +3,10 @@
 # it wrote: each node's data directory and backup, the register, and the cluster's own JSON reports.
 # KIND is "voters" for three voters, or "lan" or "register" for a pair. "service" is a pair under lan
 # that tracks services, and whose timeout was raised by pauses. "settings" is such a pair with every setting
-# of "raftvip set".
+# of "raftvip set". "cloud" is a pair with --cloud, whose provider is a directory.
 #
 #   git worktree add /tmp/old COMMIT && go -C /tmp/old build -o /tmp/old/bin/ ./cmd/...
-#   for kind in voters lan register service settings; do sudo ./record.sh /tmp/old/bin $kind COMMIT-$kind.tar.gz; done
+#   for kind in voters lan register service settings cloud; do sudo ./record.sh /tmp/old/bin $kind COMMIT-$kind.tar.gz; done
 #
 # It needs root, iproute2 and curl, and runs in private namespaces. It takes up to five minutes,
 # because Raft looks for a due snapshot only every two to four minutes.
@@ -21,8 +21,9 @@ voters) nodes=(lb1 lb2 lb3) ;;
 lan) nodes=(lb1 lb2) tiebreak=lan ;;
 service) nodes=(lb1 lb2) tiebreak=lan timeout=auto ;;
 settings) nodes=(lb1 lb2) tiebreak=lan timeout= ;; # a file would win
+cloud) nodes=(lb1 lb2) tiebreak=cloud ;;
 register) nodes=(lb1 lb2) tiebreak=file:///run/out/register ;;
-*) echo "error: KIND is voters, lan, register, service or settings" >&2 && exit 2 ;;
+*) echo "error: KIND is voters, lan, register, service, settings or cloud" >&2 && exit 2 ;;
 esac
 
 mount -t tmpfs -o mode=755 tmpfs /run
@@ -34,6 +35,21 @@ echo 0123456789abcdef0123456789abcdef >/run/machine-id
 echo 01234567-89ab-cdef-0123-456789abcdef >/run/boot_id
 mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
 [ ! -d /sys/class/dmi ] || mount -t tmpfs tmpfs /sys/class/dmi
+
+# The driver stores nothing in a data directory, so this script can take its place.
+cat >/run/bin/raftvip-cloud <<'END'
+#!/bin/bash
+field() { [[ $request =~ \"$1\":\"?([^\",]*) ]] && printf -v "$2" %s "${BASH_REMATCH[1]}"; }
+while read -r request; do
+	field id id || continue
+	field do verb; field node node; field instance instance
+	[ "$verb" != ensure ] || ln -sfn "$node" "/run/holder-$instance"
+	holder=$(readlink "/run/holder-$instance") here=false
+	[ "$holder" != "$node" ] || holder= here=true
+	printf '{"version":1,"id":%s,"ok":true,"here":%s,"holder":"%s"}\n' "$id" $here "$holder"
+done
+END
+chmod +x /run/bin/raftvip-cloud
 
 declare -A pids
 on() { nsenter --net="/run/netns/$1" /run/bin/raftvip --config "/run/$1.conf" "${@:2}"; }
@@ -78,7 +94,8 @@ vrrp_instance db {
 END
 done
 
-token=$(on lb1 init | grep -o 'rvt1\.[^ ]*' | tail -n 1)
+[ "$kind" != cloud ] || flags=(--cloud aws)
+token=$(on lb1 init "${flags[@]}" | grep -o 'rvt1\.[^ ]*' | tail -n 1)
 start lb1
 retry on lb1 token create --ttl 24h --uses 3 >/dev/null
 for n in "${nodes[@]:1}"; do
