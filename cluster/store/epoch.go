@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftvip/raftvip/cluster/identity"
-	"github.com/raftvip/raftvip/cluster/raftlog"
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
@@ -86,7 +85,7 @@ func (d *DataDir) BeginLogs(node, address string, logs []FirstLog, log *slog.Log
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("begin log: %w", err)
 	}
-	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, 2, raftlog.New(log))
+	snapshots, err := openSnapshots(dir, log)
 	if err != nil {
 		return fmt.Errorf("begin log: %w", err)
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
-	"github.com/raftvip/raftvip/cluster/raftlog"
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
@@ -143,7 +142,7 @@ func (g *Groups) Open(r state.GroupRecord) (s GroupStore, err error) {
 	}
 	log := groupLog{g.logs, []byte(r.ID)}
 	s.Log = log
-	if s.Snapshots, err = raft.NewFileSnapshotStoreWithLogger(g.snapshots(r.ID), 2, raftlog.New(g.raftLog)); err != nil {
+	if s.Snapshots, err = openSnapshots(g.snapshots(r.ID), g.raftLog); err != nil {
 		return s, fmt.Errorf("open snapshots of group %s: %w", r.ID, err)
 	}
 	have, err := extentOf(s.Log, s.Snapshots)

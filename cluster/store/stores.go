@@ -15,7 +15,6 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
-	"github.com/raftvip/raftvip/cluster/raftlog"
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
@@ -47,7 +46,7 @@ func Open(dir string, hasLog bool, applied uint64, log *slog.Logger) (s stores, 
 			s.Log.Close()
 		}
 	}()
-	if s.Snapshots, err = raft.NewFileSnapshotStoreWithLogger(dir, 2, raftlog.New(log)); err != nil {
+	if s.Snapshots, err = openSnapshots(dir, log); err != nil {
 		return s, fmt.Errorf("open snapshots: %w", err)
 	}
 	have, err := extentOf(s.Log, s.Snapshots)

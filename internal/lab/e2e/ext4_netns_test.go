@@ -20,6 +20,14 @@ func TestExt4Full(t *testing.T) {
 	}
 }
 
+// Unlike ext4, a full XFS cannot create an empty file.
+func TestXFSFull(t *testing.T) {
+	smallest := func(t *testing.T, n *Node) { loopDisk(t, n, "xfs", "300M") }
+	for _, tiebreak := range []string{"lan", "register", "witness"} {
+		t.Run(tiebreak, func(t *testing.T) { newDiskPair(t, tiebreak, pairSetup{}, smallest).workOnFullDisks(10) })
+	}
+}
+
 func TestExt4Frozen(t *testing.T) {
 	for _, tiebreak := range []string{"lan", "register", "witness"} {
 		for _, pending := range []bool{true, false} {

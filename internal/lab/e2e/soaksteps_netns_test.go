@@ -220,10 +220,12 @@ func shortOfMemory(s *soak) string {
 
 // blockDisk gives the node a file system on a block device of its own, which can be filled and
 // throttled.
-func blockDisk(t *testing.T, n *Node) {
+func blockDisk(t *testing.T, n *Node) { loopDisk(t, n, "ext4", "32M") }
+
+func loopDisk(t *testing.T, n *Node, kind, size string) {
 	t.Helper()
-	const script = `mkdir -p "$0"; mkfs.ext4 -q "$0.img" 32M; mount -o loop "$0.img" "$0"; chmod 700 "$0"`
-	if out, err := exec.Command("sh", "-ec", script, n.Dir).CombinedOutput(); err != nil {
+	const script = `mkdir -p "$0"; truncate -s "$2" "$0.img"; "mkfs.$1" -q "$0.img"; mount -o loop "$0.img" "$0"; chmod 700 "$0"`
+	if out, err := exec.Command("sh", "-ec", script, n.Dir, kind, size).CombinedOutput(); err != nil {
 		t.Fatalf("make a disk: %v: %s", err, out)
 	}
 	t.Cleanup(func() { must(t, syscall.Unmount(n.Dir, syscall.MNT_DETACH)) })
