@@ -28,8 +28,7 @@ func confirmedOrFailed(a api.Announcer) bool {
 // awaitsProvider reports whether the move of a group's addresses has not ended. The previous owner answers
 // meanwhile. It is false if no node could make that move.
 func (srv *Server) awaitsProvider(t GroupView, ended func(api.Announcer) bool) bool {
-	addresses := srv.File.Config().Delivered(t.State().Instances, config.ByProvider)
-	if len(addresses) == 0 {
+	if !srv.undelivered(t, ended) {
 		return false
 	}
 	reports, standing := srv.Reports.Seen(), t.Group.Standing()
@@ -38,9 +37,13 @@ func (srv *Server) awaitsProvider(t GroupView, ended func(api.Announcer) bool) b
 		next := n.ID == standing.LeaderID || standing.LeaderID == "" && !n.Self
 		return eligible && next && !reports[n.ID].In(t.ID).Useless()
 	}
-	if !slices.ContainsFunc(srv.reporting(t, reports), mayOwn) {
-		return false
-	}
+	return slices.ContainsFunc(srv.reporting(t, reports), mayOwn)
+}
+
+// undelivered reports whether the move of some address to the group's leader has not ended.
+func (srv *Server) undelivered(t GroupView, ended func(api.Announcer) bool) bool {
+	addresses := srv.File.Config().Delivered(t.State().Instances, config.ByProvider)
+	reports, standing := srv.Reports.Seen(), t.Group.Standing()
 	return slices.ContainsFunc(addresses, func(ip netip.Addr) bool {
 		return !slices.ContainsFunc(reports[standing.LeaderID].Announcers, func(a api.Announcer) bool {
 			return a.Wanted && ended(a) && slices.Contains(a.Addresses, ip)
@@ -51,8 +54,12 @@ func (srv *Server) awaitsProvider(t GroupView, ended func(api.Announcer) bool) b
 // AwaitProvider waits while a provider moves addresses, so that whatever follows may stop the previous owner.
 // It returns false if a move has failed or still goes on.
 func (srv *Server) AwaitProvider(ctx context.Context) bool {
+	return srv.awaitMoves(ctx, srv.awaitsProvider)
+}
+
+func (srv *Server) awaitMoves(ctx context.Context, pending func(t GroupView, ended func(api.Announcer) bool) bool) bool {
 	all := func(ended func(api.Announcer) bool) bool {
-		return !slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return srv.awaitsProvider(t, ended) })
+		return !slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return pending(t, ended) })
 	}
 	if all(confirmed) {
 		return true

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -9,6 +10,15 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+const (
+	// successorWithin is how long a drain waits for another node to have the whole log.
+	successorWithin = 3 * time.Second
+	successorPoll   = 2 * time.Millisecond
+
+	keepRunning = `keep the node running; repeat this command to wait longer, or see "raftvip status"`
 )
 
 // askToDrain forwards a drain to the leader. It refuses to drain a single group if the leader may
@@ -23,22 +33,38 @@ func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Don
 		}
 	}
 	done, err := askChange(ctx, srv, api.PathDrain, in, asLeader(srv, srv.drain))
-	if err == nil && srv.Tiebreaker != nil && srv.namesWholeSelf(in) {
+	refusal, refused := errors.AsType[*state.Refusal](err)
+	mayBeDrained := in.Drained && refused && refusal.Code == state.CodeUncertain
+	if (err == nil || mayBeDrained) && srv.Tiebreaker != nil && srv.namesWholeSelf(in) {
 		srv.Tiebreaker.IgnoreDrain(false) // an earlier undrain must not be committed after this request
 	}
-	if err == nil && in.Drained && !srv.AwaitProvider(ctx) {
-		done.Message += "\n" + api.UnconfirmedMove
+	if err == nil && in.Drained && !srv.awaitProviderAfter(ctx, in) {
+		return api.Done{}, state.Refuse(state.CodeUncertain, keepRunning,
+			"%s is drained, but the cloud provider has not confirmed the move, so clients may still reach it", in.Node)
 	}
 	return done, err
+}
+
+// awaitProviderAfter reports whether the provider delivers to the successors of a drained node. Until then that
+// node serves, even if its successor has given up. Only a forced drain needs no successor.
+func (srv *Server) awaitProviderAfter(ctx context.Context, in api.DrainRequest) bool {
+	return srv.awaitMoves(ctx, func(t GroupView, ended func(api.Announcer) bool) bool {
+		switch concerned := in.Group == "" || in.Group == t.Name || in.Group == t.ID; {
+		case !concerned:
+			return false
+		case in.Force:
+			return srv.awaitsProvider(t, ended)
+		}
+		s := srv.Node.State()
+		leadsDrained := s.Drained(s.Nodes[t.Group.Standing().LeaderID], t.ID) // its report may still claim the addresses
+		return srv.undelivered(t, func(a api.Announcer) bool { return !leadsDrained && ended(a) })
+	})
 }
 
 func (srv *Server) drain(ctx context.Context, in api.DrainRequest) (api.Done, error) {
 	groups, shown, where := srv.Daemon.Groups(), srv.shownGroups(), ""
 	if in.Group != "" {
 		t, err := srv.groupByName(in.Group)
-		if err == nil {
-			err = srv.Node.RaiseLevel(ctx, state.GroupDrainLevel)
-		}
 		if err != nil {
 			return api.Done{}, err
 		}
@@ -49,7 +75,7 @@ func (srv *Server) drain(ctx context.Context, in api.DrainRequest) (api.Done, er
 	case err != nil:
 		return api.Done{}, err
 	case in.Drained:
-		return api.Done{Message: srv.drainedText(ctx, n, groups, where)}, nil
+		return srv.awaitVacated(ctx, n, groups, where)
 	}
 	return api.Done{Message: srv.undrainedText(n, shown, where)}, nil
 }
@@ -62,16 +88,62 @@ func (srv *Server) setDrained(ctx context.Context, in api.DrainRequest, groups [
 	if !ok {
 		return n, noNode(s, in.Node)
 	}
-	if in.Drained && !n.Drained {
-		if err := srv.refuseSilences(groups, n.ID, "draining "+n.Name, in.Force); err != nil {
+	if in.Drained && !n.Drained && !in.Force {
+		if err := srv.awaitSuccessor(ctx, n, groups); err != nil {
+			return n, err
+		}
+	}
+	if in.Group != "" {
+		if err := srv.Node.RaiseLevel(ctx, state.GroupDrainLevel); err != nil {
 			return n, err
 		}
 	}
 	return n, srv.Node.Apply(ctx, state.Command{Drain: &state.DrainCommand{NodeID: n.ID, Group: in.Group, Drained: in.Drained}})
 }
 
-// drainedText waits until a drained node owns nothing, and returns the message for the operator.
-func (srv *Server) drainedText(ctx context.Context, n state.NodeRecord, groups []GroupView, where string) string {
+// awaitSuccessor refuses to drain a node unless another one can take over at once. A node that has just died
+// still counts as connected, so a successor must first store a new, empty entry of the log.
+func (srv *Server) awaitSuccessor(ctx context.Context, leaving state.NodeRecord, groups []GroupView) error {
+	what, log := "draining "+leaving.Name, srv.Node.Group(state.DefaultGroup)
+	refuseUnless := func(ready func(t GroupView, id string) bool) error {
+		return srv.refuseSilencesAmong(func(t GroupView) []policy.Node {
+			nodes := srv.electable(t, log)
+			for i, n := range nodes {
+				nodes[i].CaughtUp = n.CaughtUp && (n.ID == leaving.ID || ready(t, n.ID))
+			}
+			return nodes
+		}, groups, leaving.ID, what, false)
+	}
+	if err := srv.refuseSilences(groups, leaving.ID, what, false); err != nil {
+		return err
+	}
+	if needsNoPeer := refuseUnless(func(GroupView, string) bool { return false }) == nil; needsNoPeer {
+		return nil
+	}
+	if err := log.Barrier(ctx); err != nil {
+		return err
+	}
+	hasLogs := func(t GroupView, id string) bool {
+		g := srv.Node.Group(t.ID)
+		lags := g != nil && g.Standing().Leading && !g.HasLog(id)
+		return log.HasLog(id) && !lags
+	}
+	ctx, cancel := context.WithTimeout(ctx, successorWithin)
+	defer cancel()
+	for {
+		if !log.Standing().Leading {
+			return srv.unconfirmed()
+		}
+		err := refuseUnless(hasLogs)
+		onlyLags := err != nil && srv.refuseSilences(groups, leaving.ID, what, false) == nil
+		if !onlyLags || wait.Sleep(ctx, successorPoll) != nil {
+			return err
+		}
+	}
+}
+
+// awaitVacated waits until a drained node owns nothing, and returns the message for the operator.
+func (srv *Server) awaitVacated(ctx context.Context, n state.NodeRecord, groups []GroupView, where string) (api.Done, error) {
 	ctx, cancel := context.WithTimeout(ctx, ownsWithin)
 	defer cancel()
 	for {
@@ -83,13 +155,13 @@ func (srv *Server) drainedText(ctx context.Context, n state.NodeRecord, groups [
 			}
 		}
 		if len(owned) == 0 {
-			return n.Name + " is drained and owns nothing" + where
+			return api.Done{Message: n.Name + " is drained and owns nothing" + where}, nil
 		}
 		select {
 		case <-changed:
 		case <-time.After(settlePoll):
 		case <-ctx.Done():
-			return fmt.Sprintf("%s is drained, but still owns addresses%s; see raftvip status", n.Name, ofGroups(owned))
+			return api.Done{}, state.Refuse(state.CodeUncertain, keepRunning, "%s is drained, but still owns addresses%s", n.Name, ofGroups(owned))
 		}
 	}
 }

@@ -145,13 +145,18 @@ func (srv *Server) ownerID(t GroupView) string {
 // refuseSilences refuses a change that would remove the last eligible node of any of the groups,
 // or move one to a node that serves it worse.
 func (srv *Server) refuseSilences(groups []GroupView, id, what string, force bool) error {
+	return srv.refuseSilencesAmong(func(t GroupView) []policy.Node { return srv.electable(t, srv.defaultRaft()) }, groups, id, what, force)
+}
+
+// refuseSilencesAmong is refuseSilences with the caller's view of each group's candidates.
+func (srv *Server) refuseSilencesAmong(candidates func(GroupView) []policy.Node, groups []GroupView, id, what string, force bool) error {
 	several := len(srv.Daemon.Groups()) > 1
 	for _, t := range groups {
 		where := ""
 		if several {
 			where = " of group " + t.Name
 		}
-		nodes, owner := srv.electable(t, srv.defaultRaft()), srv.ownerID(t)
+		nodes, owner := candidates(t), srv.ownerID(t)
 		if err := refuseSilence(t.State(), nodes, owner, id, what, where, force); err != nil {
 			return err
 		}

@@ -1,0 +1,80 @@
+package tiebreak_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
+)
+
+func drainSelf(m *dt.Machine) error {
+	_, err := dt.Call[api.Done](m, api.PathDrain, api.DrainRequest{Node: m.Name, Drained: true})
+	return err
+}
+
+func TestDrainWithoutAReadySuccessorChangesNothing(t *testing.T) {
+	for name, fault := range map[string]func(lanPair) (heal func()){
+		"the standby has just died": func(p lanPair) func() { return p.standby.PowerOff() },
+		"only heartbeats reach it": func(p lanPair) func() {
+			_, in := p.standby.Directions()
+			return p.Net.CutStreams(in...)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onLAN(t, dt.LANFaults{}, func(p lanPair) {
+				heal := fault(p)
+				p.withoutGap(p.owner, func() {
+					if drainSelf(p.owner) == nil {
+						p.t.Error("drain has succeeded")
+					}
+				})
+				heal()
+				p.AwaitHealthy(p.owner, p.standby)
+				if slices.ContainsFunc(p.owner.Status().Nodes, func(n api.Node) bool { return n.Drained }) {
+					p.t.Error("the refused drain has taken effect")
+				}
+			})
+		})
+	}
+}
+
+func TestDrainWaitsUntilTheSuccessorHasTheLog(t *testing.T) {
+	onLAN(t, dt.LANFaults{}, func(p lanPair) {
+		_, in := p.standby.Directions()
+		time.AfterFunc(400*time.Millisecond, p.Net.CutStreams(in...))
+		p.LongestGap()
+		if err := drainSelf(p.owner); err != nil {
+			p.t.Fatal(err)
+		}
+		p.AwaitOwner(dt.VIP, p.standby)
+		if gap := p.LongestGap(); gap > 50*time.Millisecond {
+			p.t.Errorf("no node answered for %v", gap)
+		}
+	})
+}
+
+func TestDrainSucceedsOnlyIfTheProviderHasMovedTheAddress(t *testing.T) {
+	for name, fault := range map[string]dt.CloudFault{"works": dt.CloudWorks, "fails": dt.CloudFails, "hangs": dt.CloudHangs, "denies": dt.CloudDenies} {
+		t.Run(name, func(t *testing.T) {
+			inCloud(t, dt.File(100), func(p cloudPair) {
+				if fault != dt.CloudWorks {
+					p.Cloud.Set(fault)
+					for range 2 {
+						if err := drainSelf(p.a); err == nil || !strings.Contains(err.Error(), "has not confirmed") {
+							p.t.Fatalf("%v has the address, and drain says: %v", p.Cloud.Holder(dt.VIP), err)
+						}
+					}
+					p.Cloud.Set(dt.CloudWorks)
+					p.Await(10*time.Minute, func() error { time.Sleep(time.Second); return p.agrees() })
+					time.Sleep(2 * time.Second) // until the owner has reported it
+				}
+				if err := drainSelf(p.a); err != nil || p.Cloud.Holder(dt.VIP) != p.b {
+					p.t.Errorf("%v has the address, and drain says: %v", p.Cloud.Holder(dt.VIP), err)
+				}
+			})
+		})
+	}
+}
