@@ -121,14 +121,14 @@ func hook(name string, to **Hook) keyword {
 			return
 		}
 		h := &Hook{Pos: n.Pos, Keyword: n.Keyword(), Argv: argv}
-		if len(user) > 2 && l.knownUser(user[0], user[1]) {
+		if len(user) > 2 && l.knownUser(user[0], groupName(user[1])) {
 			l.warnf(n.Pos, "%s: only a user and a group may follow the command; a command with arguments must be in double quotes as a whole", n.Keyword())
 		}
 		if len(user) > 0 {
 			h.User = user[0]
 		}
 		if len(user) > 1 {
-			h.Group = strings.TrimPrefix(user[1], ":") // "user :group", as since 2.4
+			h.Group = groupName(user[1])
 		}
 		*to = h
 		l.hooks = append(l.hooks, h)
@@ -182,7 +182,7 @@ func (f *FIFO) read(l *loader, n *syntax.Node) {
 		l.cfg.FIFOs = append(l.cfg.FIFOs, f)
 	}
 	owner := append(texts(args[1:]), "", "")
-	f.Pos, f.Path, f.User, f.Group = n.Pos, path, owner[0], strings.TrimPrefix(owner[1], ":")
+	f.Pos, f.Path, f.User, f.Group = n.Pos, path, owner[0], groupName(owner[1])
 }
 
 // resolveHooks checks that each hook can run.

@@ -117,7 +117,27 @@ func (in *instanceBlock) advertInt(l *loader, n *syntax.Node) (time.Duration, bo
 	return d, ok
 }
 
+// readVMAC reads use_vmac [[name] NAME] [MAC] [netlink_notify_msg] [group ID].
 func (in *instanceBlock) readVMAC(l *loader, n *syntax.Node) {
-	l.noMore(n, 2)
-	in.VMAC = l.useVMAC(n.Pos, texts(n.Args()[:min(len(n.Args()), 2)]))
+	var plain []string
+	words := texts(n.Args())
+	for i := 0; i < len(words); i++ {
+		takesValue := len(words) > 1 && (words[i] == "name" || words[i] == "group") // alone, either is a name
+		switch {
+		case takesValue && i+1 == len(words):
+			l.errorf(n.Pos, "use_vmac %s: missing value", words[i])
+		case takesValue && words[i] == "name":
+			i++
+			plain = slices.Insert(plain, 0, words[i])
+		case takesValue:
+			i++
+			l.warnf(n.Pos, "use_vmac group: has no effect: raftvip sets no link group, so a firewall rule must name the interface")
+		case words[i] == "netlink_notify_msg":
+			l.warnf(n.Pos, "use_vmac netlink_notify_msg: has no effect: raftvip forces no netlink message for the parent interface")
+		default:
+			plain = append(plain, words[i])
+		}
+	}
+	l.noMore(n, 2+len(words)-len(plain))
+	in.VMAC = l.useVMAC(n.Pos, plain[:min(len(plain), 2)])
 }

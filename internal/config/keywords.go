@@ -108,7 +108,7 @@ var noEffectTable = map[context]map[string]string{
 	),
 	ctxGlobal: table(
 		entry(alwaysSo, "use_symlink_paths"),
-		entry("scripts run without supplementary groups", "set_supplementary_groups"),
+		entry(alwaysSo, "set_supplementary_groups"),
 		entry(noFirewall, "vrrp_strict", "vrrp_iptables", "vrrp_ipsets", "nftables*"),
 		entry(onlyVRRP, "vrrp_skip_check_adv_addr", "vrrp_check_unicast_src", "vrrp_mcast_group4", "vrrp_mcast_group6",
 			"vrrp_lower_prio_no_advert", "vrrp_higher_prio_send_advert", "vrrp_down_timer_adverts",

@@ -146,8 +146,8 @@ func (l *loader) userAndGroup(n *syntax.Node) (user, group string) {
 		}
 	}
 	if len(args) > 1 {
-		group = args[1].Text
-		if l.opt.LookupGroup != nil {
+		group = groupName(args[1].Text)
+		if l.opt.LookupGroup != nil && group != "" {
 			if _, err := l.opt.LookupGroup(group); err != nil {
 				l.absentf(n.Pos, func() []string { return l.needing("") }, "%s %s %s: no such group", n.Keyword(), shorten(user), shorten(group))
 			}
@@ -155,3 +155,6 @@ func (l *loader) userAndGroup(n *syntax.Node) (user, group string) {
 	}
 	return user, group
 }
+
+// groupName drops the colon with which keepalived 2.4 asks for the user's supplementary groups. Scripts always get those.
+func groupName(word string) string { return strings.TrimPrefix(word, ":") }

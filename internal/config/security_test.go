@@ -69,3 +69,30 @@ vrrp_instance v {
 		}
 	}
 }
+
+// Since keepalived 2.4.0, a colon asks for the supplementary groups.
+func TestColonBeforeAScriptsGroupIsAccepted(t *testing.T) {
+	for _, group := range []string{"haproxy", ""} {
+		text := strings.ReplaceAll(`global_defs {
+script_user WHO
+}
+vrrp_script s {
+script /opt/check
+user WHO
+}
+vrrp_instance V {
+interface eth0
+virtual_router_id 1
+virtual_ipaddress { 10.0.0.1 }
+track_script { s }
+notify /opt/check WHO
+}`, "WHO", "nobody :"+group)
+		c, diags := config.LoadBytes("x", []byte(text), machine())
+		if len(diags) > 0 {
+			t.Fatal(list(diags))
+		}
+		if got := [3]string{c.Global.ScriptPolicy().Group, c.Scripts[0].Group, c.Instances[0].Hooks.Any.Group}; got != [3]string{group, group, group} {
+			t.Errorf("the groups are %q, want %q", got, group)
+		}
+	}
+}
