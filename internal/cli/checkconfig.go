@@ -202,7 +202,7 @@ func judgeLVS(c *config.Config, diags []config.Diagnostic) []config.Diagnostic {
 		}
 	}
 	// A keepalived that also runs VRRP is about to be replaced.
-	staying := slices.DeleteFunc(keepalived.Find(), func(p keepalived.Process) bool { return p.VRRP })
+	staying := slices.DeleteFunc(findKeepalived(), func(p keepalived.Process) bool { return p.VRRP })
 	if text := keepalived.Unbalanced(staying, c); text != "" {
 		return slices.Insert(diags, 0, config.Diagnostic{Pos: c.VirtualServers[0], Severity: config.SeverityWarning, Message: text + " (raftvip migrate sets that up)"})
 	}

@@ -113,6 +113,11 @@ func printError(w io.Writer, journal bool, err error) {
 	}
 }
 
+// findKeepalived is a variable, so that the tests do not see a keepalived of their machine.
+var findKeepalived = keepalived.Find
+
+func migrateHint() string { return keepalived.MigrateHint(findKeepalived()) }
+
 func hintOf(err error) string {
 	if hint := api.HintOf(err); hint != "" {
 		return hint
@@ -121,8 +126,8 @@ func hintOf(err error) string {
 	switch {
 	case errors.As(err, &usage):
 		return `see "raftvip help"`
-	case errors.Is(err, api.ErrNoDaemon) && slices.ContainsFunc(keepalived.Find(), func(p keepalived.Process) bool { return p.VRRP }):
-		return "keepalived runs on this machine; to see how raftvip would replace it, run: raftvip migrate --dry-run"
+	case errors.Is(err, api.ErrNoDaemon) && migrateHint() != "":
+		return migrateHint()
 	case errors.As(err, new(notSetUp)):
 		return "this machine is in no cluster; create one with raftvip init (see: raftvip init --help), or paste the line that raftvip token create prints on a member"
 	case errors.Is(err, api.ErrNoDaemon):

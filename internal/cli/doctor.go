@@ -86,6 +86,8 @@ func examine(ctx context.Context, talk io.Writer, g *globals, members []string) 
 		finding.Seen, finding.Do = "the daemon cannot start yet: "+st.Phase, "run raftvip init or raftvip join; raftvip doctor MEMBER tests the connection to a member first"
 		if !verdict.NoIdentity.In(st.Problems) {
 			finding.Result, finding.Do = doctor.Fail, "fix the cause; the daemon retries by itself"
+		} else if hint := migrateHint(); hint != "" {
+			finding.Do = hint
 		}
 	case alone:
 		finding.Result, finding.Seen = doctor.OK, "the daemon has no cluster because every instance is vrrp only; there are no other members to check"

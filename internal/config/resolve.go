@@ -121,10 +121,11 @@ func (l *loader) resolveTracked(block trackBlock, lines []trackLine) (refs []Tra
 			continue
 		}
 		t.used = true
+		ref := line.TrackRef
 		if t.seq > line.seq {
+			ref.LateBlock = t.pos
 			l.warnf(line.Pos, "%s %s: defined further down, at %s; keepalived would ignore this line", block, shorten(line.Name), t.pos)
 		}
-		ref := line.TrackRef
 		if !line.weight {
 			ref.Weight = t.weight
 		}

@@ -219,7 +219,12 @@ type TrackRef struct {
 	// Weight and Reverse are the effective ones: the line's own, else the tracker's.
 	Weight  int
 	Reverse bool
+	// LateBlock is the position of the tracker's block if that comes after the line.
+	LateBlock Pos
 }
+
+// DefinedBelow reports whether keepalived ignores the line, because it does not know the tracker yet.
+func (r TrackRef) DefinedBelow() bool { return r.LateBlock != Pos{} }
 
 // An Address is one line of virtual_ipaddress or virtual_ipaddress_excluded.
 type Address struct {

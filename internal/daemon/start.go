@@ -38,7 +38,7 @@ func Start(ctx context.Context, s configfile.Settings, env Env, now <-chan os.Si
 			return d, err
 		}
 		if w == nil {
-			w = startup.New(s, env.Log, env.Service, env.Network.ListenControl)
+			w = startup.New(s, env.Log, env.Service, env.Network.ListenControl, env.Machine.Keepalived)
 		}
 		w.Say(err, errors.Is(err, store.ErrEmptyDataDir))
 		env.Service.Alive()

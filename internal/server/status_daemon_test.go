@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 	"github.com/raftvip/raftvip/vip"
@@ -137,6 +138,17 @@ func TestNodeWithoutAnIdentityAsksForInitOrJoin(t *testing.T) {
 		m.Start()
 		if st := awaitProblems(t, w, m, "no-identity"); verdict.ExitCode(st.Problems) != 4 || !strings.Contains(st.Warnings[0], "raftvip init --now, or paste") {
 			t.Errorf("%q", st.Warnings)
+		}
+	})
+}
+
+func TestNodeWithoutAnIdentityBesideKeepalivedAsksForMigrate(t *testing.T) {
+	dt.Run(t, func(t *testing.T, w *dt.World) {
+		m := w.Add("raft {\n}\n")
+		m.Keepalived = []keepalived.Process{{VRRP: true}}
+		m.Start()
+		if said := awaitProblems(t, w, m, "no-identity").Warnings[0]; !strings.Contains(said, "raftvip migrate") || strings.Contains(said, "raftvip init") {
+			t.Error(said)
 		}
 	})
 }

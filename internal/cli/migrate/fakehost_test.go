@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
@@ -63,6 +64,9 @@ type fakeHost struct {
 	cloud     machine.Platform
 	nat       []doctor.Problem
 	closed    []doctor.Filter
+	// failing names a script that fails, and tried lists those that have run.
+	failing string
+	tried   []string
 	// vrrp is true while the cluster speaks VRRP, and paired while it has the other machine.
 	vrrp, paired bool
 	// spoil changes each status, if it is not nil.
@@ -118,6 +122,18 @@ func (h *fakeHost) Addresses() ([]netip.Addr, error) {
 }
 
 func (h *fakeHost) Platform() machine.Platform { return h.cloud }
+
+func (h *fakeHost) Check(_ context.Context, c *config.Config) (r check.Report, _ error) {
+	for _, in := range c.Instances {
+		for _, ref := range in.TrackScripts {
+			if h.tried = append(h.tried, ref.Name); ref.Name == h.failing {
+				terms := []check.Term{{Kind: check.KindScript, Name: ref.Name, Known: true}}
+				r.Instances = append(r.Instances, check.InstanceReport{Name: in.Name, Faults: []string{ref.Name + " failed"}, Terms: terms})
+			}
+		}
+	}
+	return r, nil
+}
 
 func (h *fakeHost) step(words ...string) error {
 	step := strings.ReplaceAll(strings.TrimSpace(strings.Join(words, " ")), ".service", "")

@@ -1,9 +1,11 @@
 package migrate
 
 import (
+	"context"
 	"net"
 	"net/netip"
 
+	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
@@ -19,6 +21,8 @@ type Host interface {
 	Addresses() ([]netip.Addr, error)
 	// Platform names the cloud that the machine runs in if it ignores ARP, or is "".
 	Platform() machine.Platform
+	// Check runs the checks of a configuration until each has a result.
+	Check(ctx context.Context, c *config.Config) (check.Report, error)
 	// NATConflicts checks the way to a peer, or to any neighbour if that is "".
 	NATConflicts(c *config.Config, peer string) ([]doctor.Problem, error)
 	// ClosedPorts returns the firewall rules that drop raftvip's port on that way.

@@ -75,6 +75,9 @@ func (m *Migration) Run(ctx context.Context) error {
 		if err := m.checkOrder(); err != nil {
 			return err
 		}
+		if err := m.tryChecks(ctx); err != nil {
+			return err
+		}
 		m.printPlan()
 	}
 	if m.DryRun {
@@ -198,7 +201,7 @@ func (m *Migration) invite(ctx context.Context) error {
 	}
 	m.tell(append(pauseNotices(barred, st.Node.Name), visitNotices(self(st))...)...)
 	flags := ""
-	if _, lost := lostFailover(m.file, m.Host.Platform()); lost && m.Force {
+	if m.Force && len(m.failoverLosses()) > 0 {
 		flags = " --force"
 	}
 	if m.old.Alias {
@@ -235,6 +238,9 @@ func (m *Migration) second(ctx context.Context) error {
 		return api.WithHint(err, goOn)
 	}
 	m.tell(m.roleNotices(st)...)
+	if len(others(st)) > 1 {
+		m.tell(majorityNotice)
+	}
 	fmt.Fprintf(m.Out, "\nThe migration is complete. After an edit of %s, run: raftvip reload\n", m.old.File)
 	return nil
 }

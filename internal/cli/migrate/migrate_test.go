@@ -274,3 +274,14 @@ func TestInstallationThatMigrateWouldDamageIsRefused(t *testing.T) {
 		})
 	}
 }
+
+func TestKeepNameAcceptsADropInThatOnlyOrdersTheUnit(t *testing.T) {
+	const path, orders = unitDir + "/" + oldUnit + ".d/override.conf", "# a=b\n[Unit]\nWants=network-online.target\nAfter = network-online.target\n"
+	onBackup(t, "backup", instance, func(t *testing.T, h *fakeHost) {
+		h.properties["DropInPaths"] = path
+		h.write(path, orders+"[Service]\nExecStart=\n")
+		wantError(t, h.run(Options{KeepName: true}), path)
+		h.write(path, orders)
+		testutil.Must(t, h.run(Options{KeepName: true}))
+	})
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/placement"
 )
 
@@ -18,7 +19,19 @@ type notice struct{ loss, fix string }
 
 const (
 	intoRaftBlock = "into the raft block of " + configfile.DefaultConfigPath + " on both machines"
+	orForce       = "or accept the loss with --force"
 	maxTimeout    = 10 * time.Second // of heartbeat_timeout
+)
+
+var (
+	snmpNotice = notice{
+		loss: "keepalived runs with --snmp, and raftvip has no SNMP agent, so the VRRP objects and traps will disappear",
+		fix:  `monitor "raftvip status --check" or the metrics instead (docs/monitoring.md)`,
+	}
+	majorityNotice = notice{
+		loss: "with three or more machines, raftvip serves only while a majority of the daemons runs; keepalived needs only one",
+		fix:  `automation must not stop two daemons at once, not even on standbys; in Ansible, write "serial: 1"`,
+	}
 )
 
 func (m *Migration) tell(all ...notice) {
@@ -38,13 +51,36 @@ func (m *Migration) checkLosses() error {
 	}
 	barred := slices.DeleteFunc(slices.Clone(m.file.Instances), func(in *config.Instance) bool { return !m.barred(in) })
 	m.tell(slices.Concat(timeoutNotices(m.file), deprecationNotices(m.file, present), pauseNotices(barred, m.Peer))...)
-	switch n, lost := lostFailover(m.file, m.Host.Platform()); {
-	case lost && !m.Force && !m.DryRun:
-		return state.Refuse(state.CodeSilences, n.fix+"; or accept the loss with --force", "%s; nothing was changed", n.loss)
-	case lost:
-		m.tell(n)
+	if slices.ContainsFunc(m.Host.Keepalived(), func(p keepalived.Process) bool { return p.VRRP && p.SNMP }) {
+		m.tell(snmpNotice)
 	}
-	return nil
+	if m.KeepVRRP || namesSeveralPeers(m.file, present) {
+		m.tell(majorityNotice)
+	}
+	lost := m.failoverLosses()
+	if len(lost) == 0 || m.Force || m.DryRun {
+		m.tell(lost...)
+		return nil
+	}
+	m.tell(lost[1:]...) // --force would accept these too
+	return state.Refuse(state.CodeSilences, lost[0].fix, "%s; nothing was changed", lost[0].loss)
+}
+
+// failoverLosses returns the losses that need --force.
+func (m *Migration) failoverLosses() []notice {
+	all := m.relianceNotices()
+	if n, lost := lostFailover(m.file, m.Host.Platform()); lost {
+		all = append(all, n)
+	}
+	return all
+}
+
+// namesSeveralPeers reports whether a unicast_peer block shows a third machine. present are this machine's addresses.
+func namesSeveralPeers(c *config.Config, present []netip.Addr) bool {
+	own := func(p config.VRRPPeer) bool { return slices.Contains(present, p.Addr) }
+	return slices.ContainsFunc(c.Instances, func(in *config.Instance) bool {
+		return in.VRRP != nil && len(slices.DeleteFunc(slices.Clone(in.VRRP.Peers), own)) > 1
+	})
 }
 
 // lostFailover finds a pair that the tie-breaker lan cannot serve, unless the file names another.
@@ -53,7 +89,7 @@ func lostFailover(c *config.Config, cloud machine.Platform) (n notice, lost bool
 		return n, false
 	}
 	const loss = "a pair would not fail over when its owner loses power, because "
-	n.fix = `write "tiebreak ssh://USER@HOST/DIR" ` + intoRaftBlock + ", and give them its key (docs/registers.md)"
+	n.fix = `write "tiebreak ssh://USER@HOST/DIR" ` + intoRaftBlock + ", and give them its key (docs/registers.md); " + orForce
 	if cloud != "" {
 		n.loss = fmt.Sprintf(loss+"the %s network ignores ARP", cloud)
 		return n, true

@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
@@ -58,6 +59,26 @@ func TestLossOfFailoverNeedsConsent(t *testing.T) {
 			testutil.Must(t, h.run(Options{Force: true}))
 			if !h.invited().Force {
 				t.Errorf("the next machine would refuse the printed line:\n%s", &h.out)
+			}
+		})
+	}
+}
+
+func TestDryRunNamesSNMPAndTheNeedOfAMajority(t *testing.T) {
+	for name, c := range map[string]struct {
+		peers                    string
+		snmp, keepVRRP, majority bool
+	}{
+		"a pair that lists itself": {peers: "192.0.2.1\n192.0.2.2"},
+		"two peers":                {peers: "192.0.2.1\n192.0.2.3", majority: true},
+		"--keep-vrrp":              {peers: "192.0.2.1", keepVRRP: true, majority: true},
+		"--snmp":                   {peers: "192.0.2.1", snmp: true},
+	} {
+		onBackup(t, name, strings.Replace(instance, "lo\n", "lo\nunicast_peer {\n"+c.peers+"\n}\n", 1), func(t *testing.T, h *fakeHost) {
+			h.addresses, h.alter = []netip.Addr{netip.MustParseAddr("192.0.2.2")}, func(p *keepalived.Process) { p.SNMP = c.snmp }
+			testutil.Must(t, h.run(Options{DryRun: true, KeepVRRP: c.keepVRRP}))
+			if said := h.talk.String(); strings.Contains(said, "no SNMP agent") != c.snmp || strings.Contains(said, "two daemons at once") != c.majority {
+				t.Errorf("migrate says:\n%s", said)
 			}
 		})
 	}

@@ -85,7 +85,7 @@ func (m *Migration) checkAlias(ctx context.Context) error {
 	if !m.old.Alias {
 		return nil
 	}
-	dropIns, err := m.property(ctx, m.old.Unit, "DropInPaths")
+	dropIns, err := m.intrusiveDropIns(ctx)
 	switch {
 	case err != nil:
 		return err
@@ -93,12 +93,38 @@ func (m *Migration) checkAlias(ctx context.Context) error {
 		err = errors.New("it must go on running the virtual_server blocks")
 	case m.retired():
 		err = fmt.Errorf("%s exists", m.override())
-	case strings.Contains(dropIns, m.old.Unit+".d/"):
-		err = fmt.Errorf("its drop-ins would apply to raftvip: %s", dropIns)
+	case len(dropIns) > 0:
+		err = fmt.Errorf("its drop-ins would apply to raftvip, and do more than order the unit: %s", strings.Join(dropIns, " "))
 	default:
 		return nil
 	}
 	return api.WithHint(fmt.Errorf("raftvip cannot take the name of %s: %w", m.old.Unit, err), "omit --keep-name")
+}
+
+// intrusiveDropIns returns keepalived's own drop-ins, without those that only order the unit.
+func (m *Migration) intrusiveDropIns(ctx context.Context) (found []string, _ error) {
+	paths, err := m.property(ctx, m.old.Unit, "DropInPaths")
+	for _, path := range strings.Fields(paths) {
+		if !strings.Contains(path, m.old.Unit+".d/") { // one for all services applies to raftvip anyway
+			continue
+		}
+		if text, err := os.ReadFile(m.Host.Path(path)); err != nil || !onlyOrders(string(text)) {
+			found = append(found, path)
+		}
+	}
+	return found, err
+}
+
+// onlyOrders reports whether a drop-in leaves alone what a service runs, and when it stops.
+func onlyOrders(dropIn string) bool {
+	for line := range strings.Lines(strings.ReplaceAll(dropIn, "\\\n", " ")) {
+		key, _, assigns := strings.Cut(strings.TrimSpace(line), "=")
+		isSetting := assigns && !strings.HasPrefix(key, "#") && !strings.HasPrefix(key, ";")
+		if isSetting && !slices.Contains([]string{"After", "Before", "Wants", "Description", "Documentation"}, strings.TrimSpace(key)) {
+			return false
+		}
+	}
+	return true
 }
 
 // member reports whether this machine has an identity in a cluster.

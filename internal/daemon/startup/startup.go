@@ -2,6 +2,7 @@
 package startup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -16,25 +17,28 @@ import (
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 )
 
 // A Waiting serves the control socket in place of a daemon that cannot start yet.
 type Waiting struct {
-	log     *slog.Logger
-	service systemd.Manager
-	stop    context.CancelFunc
-	all     sync.WaitGroup
+	log        *slog.Logger
+	service    systemd.Manager
+	keepalived func() []keepalived.Process
+	stop       context.CancelFunc
+	all        sync.WaitGroup
 
-	mu     sync.Mutex
-	status api.Status
+	mu        sync.Mutex
+	status    api.Status
+	noCluster bool
 }
 
 // New starts to serve the control socket.
-func New(s configfile.Settings, log *slog.Logger, service systemd.Manager, listen func(config.Raft, *slog.Logger) (net.Listener, error)) *Waiting {
+func New(s configfile.Settings, log *slog.Logger, service systemd.Manager, listen func(config.Raft, *slog.Logger) (net.Listener, error), beside func() []keepalived.Process) *Waiting {
 	r := s.Raft()
 	ctx, stop := context.WithCancel(context.Background())
-	w := &Waiting{log: log, service: service, stop: stop, status: api.Status{
+	w := &Waiting{log: log, service: service, keepalived: beside, stop: stop, status: api.Status{
 		API: api.Version, Program: s.Program, Node: api.Self{Name: r.NodeID, Started: time.Now().Format(time.RFC3339)},
 	}}
 	ln, err := listen(r, log)
@@ -57,8 +61,15 @@ func New(s configfile.Settings, log *slog.Logger, service systemd.Manager, liste
 
 func (w *Waiting) now() api.Status {
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.status
+	st, noCluster := w.status, w.noCluster
+	w.mu.Unlock()
+	var found verdict.List
+	if noCluster {
+		problem := found.Add(verdict.NoIdentity, st.Node.Name, "this node is not in a cluster: %s", st.Phase)
+		problem.Fix = cmp.Or(keepalived.MigrateHint(w.keepalived()), problem.Fix)
+	}
+	verdict.Judge(&st, time.Now(), found)
+	return st
 }
 
 // Say publishes the reason for the wait. It logs each reason once. noCluster means that neither
@@ -67,12 +78,7 @@ func (w *Waiting) Say(err error, noCluster bool) {
 	text := strings.ReplaceAll(err.Error(), "\n", "; ")
 	w.mu.Lock()
 	news := w.status.Phase != text
-	w.status.Phase = text
-	var found verdict.List
-	if noCluster {
-		found.Add(verdict.NoIdentity, w.status.Node.Name, "this node is not in a cluster: %s", text)
-	}
-	verdict.Judge(&w.status, time.Now(), found)
+	w.status.Phase, w.noCluster = text, noCluster
 	w.mu.Unlock()
 	if news {
 		told := []any{"reason", text}

@@ -91,3 +91,11 @@ func Unbalanced(running []Process, c *config.Config) string {
 	}
 	return fmt.Sprintf("nothing balances or checks the virtual_server at %s: raftvip has no LVS part; run keepalived --check beside it", c.VirtualServers[0])
 }
+
+// MigrateHint is the next step on a machine without a cluster where a keepalived speaks VRRP. Elsewhere it is "".
+func MigrateHint(running []Process) string {
+	if !slices.ContainsFunc(running, func(p Process) bool { return p.VRRP }) {
+		return ""
+	}
+	return "keepalived runs on this machine; to see how raftvip would replace it, run: raftvip migrate --dry-run"
+}

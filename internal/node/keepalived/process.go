@@ -54,6 +54,8 @@ type Process struct {
 	Root string
 	// KeepsAddresses means that it leaves its addresses behind when it stops (-V).
 	KeepsAddresses bool
+	// SNMP means that its options enable the SNMP agent (-x).
+	SNMP bool
 	// VRRP and LVS say which parts its options allow.
 	VRRP, LVS bool
 }
@@ -146,17 +148,17 @@ func parse(name string, argv []string) (p Process, ok bool) {
 	file, id := flags.StringP("use-file", "f", "", ""), flags.StringP("config-id", "i", "", "")
 	vrrp, lvs := flags.BoolP("vrrp", "P", false, ""), flags.BoolP("check", "C", false, "")
 	test, keeps := flags.BoolP("config-test", "t", false, ""), flags.BoolP("dont-release-vrrp", "V", false, "")
-	pidFile := flags.StringP("pid", "p", "", "")
+	pidFile, snmp := flags.StringP("pid", "p", "", ""), flags.BoolP("snmp", "x", false, "")
 	for _, short := range strings.Split("rcbsuSA", "") { // a value may be attached to these
 		flags.StringP(short, short, "", "")
 	}
-	for _, short := range strings.Split("nlDdRIXxGBeam", "") { // these may be grouped with -f
+	for _, short := range strings.Split("nlDdRIXGBeam", "") { // these may be grouped with -f
 		flags.CountP(short, short, "")
 	}
 	args := slices.DeleteFunc(slices.Clone(argv[1:]), func(a string) bool { return strings.HasPrefix(a, "-g") })
 	ok = flags.Parse(args) == nil && !*test && argv[0] != ""
 	return Process{
-		Name: name, Argv: argv, File: *file, ConfigID: *id, PIDFile: *pidFile, KeepsAddresses: *keeps,
+		Name: name, Argv: argv, File: *file, ConfigID: *id, PIDFile: *pidFile, KeepsAddresses: *keeps, SNMP: *snmp,
 		VRRP: *vrrp || !*lvs, LVS: *lvs || !*vrrp,
 	}, ok
 }
