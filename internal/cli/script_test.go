@@ -11,10 +11,15 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/backup"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/machine"
+	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/pki"
 )
 
 func TestMain(m *testing.M) {
+	configfile.Root = "/nonexistent"
+	findKeepalived = func() []keepalived.Process { return nil }
 	testscript.Main(m, map[string]func(){
 		"raftvip": func() { os.Exit(run(os.Args[1:])) },
 	})
@@ -28,6 +33,7 @@ func TestScripts(t *testing.T) {
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("RAFTVIP_DATA_DIR", e.WorkDir+"/data")
 			e.Setenv("RAFTVIP_SOCKET", e.WorkDir+"/sock")
+			e.Setenv(machine.EnvDMI, e.WorkDir+"/dmi")
 			return writeBackups(e.WorkDir)
 		},
 	})

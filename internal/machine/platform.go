@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,10 +26,13 @@ const azureTag = "7783-7084-3265-9085-8269-3286-77"
 // dmi is the directory of the firmware's machine data, which systemd and cloud-init also read.
 const dmi = "/sys/class/dmi/id"
 
+// EnvDMI names another directory. With it, a simulated network does not depend on the machine that runs it.
+const EnvDMI = "RAFTVIP_DMI_DIR"
+
 // OnPlatform returns this machine's platform, or "" on hardware or an unknown platform.
 func OnPlatform() Platform {
 	return platformOf(func(name string) string {
-		b, _ := os.ReadFile(filepath.Join(dmi, name)) // what is not there says nothing
+		b, _ := os.ReadFile(filepath.Join(cmp.Or(os.Getenv(EnvDMI), dmi), name)) // what is not there says nothing
 		return strings.TrimSpace(string(b))
 	})
 }
@@ -36,7 +40,7 @@ func OnPlatform() Platform {
 func platformOf(read func(name string) string) Platform {
 	vendor, tag := read("sys_vendor"), read("chassis_asset_tag")
 	switch {
-	case strings.HasPrefix(vendor, "Amazon"), strings.HasPrefix(strings.ToLower(read("product_uuid")), "ec2"):
+	case strings.HasPrefix(vendor, "Amazon"), vendor == "Xen" && strings.HasPrefix(strings.ToLower(read("product_uuid")), "ec2"):
 		return AWS
 	case tag == azureTag:
 		return Azure
@@ -44,7 +48,7 @@ func platformOf(read func(name string) string) Platform {
 		return DigitalOcean
 	case vendor == "Google", read("product_name") == "Google Compute Engine":
 		return GoogleCloud
-	case vendor == "Hetzner":
+	case vendor == "Hetzner" && read("product_name") == "vServer": // dedicated servers can have that vendor too
 		return HetznerCloud
 	case tag == "OracleCloud.com":
 		return OracleCloud

@@ -20,6 +20,8 @@ func TestCloudPlatformIsDetected(t *testing.T) {
 		{map[string]string{"sys_vendor": "Hetzner", "product_name": "vServer"}, HetznerCloud},
 		{map[string]string{"sys_vendor": "QEMU", "chassis_asset_tag": "OracleCloud.com"}, OracleCloud},
 		{map[string]string{"sys_vendor": "OpenStack Foundation", "product_name": "OpenStack Nova"}, ""},
+		{map[string]string{"sys_vendor": "Hetzner", "product_name": "B565D4-V1L"}, ""}, // a dedicated server
+		{map[string]string{"sys_vendor": "QEMU", "product_uuid": "ec2d3f1a-0000"}, ""},
 		{nil, ""},
 	} {
 		if got := platformOf(func(name string) string { return tt.says[name] }); got != tt.want {

@@ -41,8 +41,8 @@ type Node struct {
 	proc   *netlab.Proc
 }
 
-// noEnv keeps what the caller has set for a raftvip of the machine from ours.
-var noEnv = []string{"RAFTVIP_CONFIG=", "RAFTVIP_DATA_DIR=", "RAFTVIP_SOCKET=", "RAFTVIP_TOKEN=", "NOTIFY_SOCKET=", "WATCHDOG_USEC="}
+// noEnv keeps what the caller has set for a raftvip of the machine from ours. It also hides the machine's cloud.
+var noEnv = []string{"RAFTVIP_CONFIG=", "RAFTVIP_DATA_DIR=", "RAFTVIP_SOCKET=", "RAFTVIP_TOKEN=", "NOTIFY_SOCKET=", "WATCHDOG_USEC=", "RAFTVIP_DMI_DIR=/dev/null"}
 
 func (n *Node) args(args ...string) []string {
 	out := append([]string{n.binary}, args...)

@@ -2,6 +2,7 @@ package configfile
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -12,12 +13,16 @@ import (
 // keepalived's file, so that neither needs an edit.
 const MigratedPath = "/etc/raftvip/migrated.conf"
 
+// Root is where DefaultPath looks. The tests of commands change it, so that they read no file of their machine.
+var Root = "/"
+
 // DefaultPath returns the file that is read if no flag names one.
 func DefaultPath() string {
-	if _, err := os.Stat(MigratedPath); err == nil {
-		return MigratedPath
+	migrated := filepath.Join(Root, MigratedPath)
+	if _, err := os.Stat(migrated); err == nil {
+		return migrated
 	}
-	return DefaultConfigPath
+	return filepath.Join(Root, DefaultConfigPath)
 }
 
 // Migrated reports whether a configuration came from "raftvip migrate".
