@@ -89,8 +89,7 @@ func run(ctx context.Context, o options) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		os.Stdout.Write(got.out)
-		if got.err != nil {
+		if failedAnew(got.out, got.err) {
 			failed = append(failed, seed)
 		} else if seed == o.seed {
 			if again, _ := play(ctx, seed); !bytes.Equal(got.out, again) {

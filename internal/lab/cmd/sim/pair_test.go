@@ -163,7 +163,7 @@ func (w *world) singleFault(n *node) {
 	time.Sleep(silenceNoticed)
 	if heal(); !underOwner {
 		w.await(settledWithin, func() error { return errors.Join(w.committed(), w.statusIsGreen()) })
-		w.loseAlso(w.nodes[w.r.IntN(2)], w.nodes[0], deafWithin)
+		w.loseAlso(fmt.Sprintf("just after %q under %s", f.name, w.mode()), w.nodes[w.r.IntN(2)], w.nodes[0], deafWithin)
 	}
 }
 
@@ -176,7 +176,7 @@ func (w *world) hiddenFault(n *node) {
 	asked.Daemon().Tiebreak().Test(context.Background()) // instead of waiting for the next preflight
 	time.Sleep(heartbeat)
 	if survives, _ := asked.survives(); survives > 0 {
-		w.loseAlso(w.anyBut(n), asked, deafWithin+6*n.disk.sync+8*w.Register.Fault().Slow)
+		w.loseAlso("during a hidden fault", w.anyBut(n), asked, deafWithin+6*n.disk.sync+8*w.Register.Fault().Slow)
 	}
 	heal()
 }

@@ -58,18 +58,18 @@ func (w *world) checkSurvival(faulty *node, noticed time.Duration) {
 	if owner := w.owner(vips[w.r.IntN(len(vips))]); owner != nil && owner != faulty {
 		victim = owner
 	}
-	w.loseAlso(victim, asked, deafWithin+3*faulty.disk.sync)
+	w.loseAlso("during a fault", victim, asked, deafWithin+3*faulty.disk.sync)
 }
 
 // loseAlso cuts the power of a node after the status of asked has said that the cluster survives that.
-func (w *world) loseAlso(victim, asked *node, within time.Duration) {
+func (w *world) loseAlso(when string, victim, asked *node, within time.Duration) {
 	w.losses++
 	w.Say("further loss: %s", victim.Name)
 	victim.unfit = true
 	powerOn := powerLoss(w, victim)
 	w.await(within, func() error {
 		if err := w.fitNodesAnswer(); err != nil {
-			return fmt.Errorf("P7: %s said that the cluster survives a loss, but without %s: %w", asked.Name, victim.Name, err)
+			return fmt.Errorf("P7: %s, %s said that the cluster survives a loss, but without %s: %w", when, asked.Name, victim.Name, err)
 		}
 		return nil
 	})

@@ -69,11 +69,11 @@ func compareWithVRRP(ctx context.Context, o vrrpOptions, verbose bool) error {
 	played, needed := 0, needs{}
 	defer needed.print()
 	for from, got := range inParallel(ctx, batches, playBatch) {
-		to, err := end(from), show(needed.take(got.out), got.err)
+		to, isNew := end(from), failedAnew(needed.take(got.out), got.err)
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w; go on with -from %d", context.Cause(ctx), from)
 		}
-		if played += to - from; err != nil {
+		if played += to - from; isNew {
 			failed = append(failed, from)
 		}
 		fmt.Printf("sequences %d to %d of %d: %d batches have failed so far\n", from, to, o.to, len(failed))
@@ -81,6 +81,6 @@ func compareWithVRRP(ctx context.Context, o vrrpOptions, verbose bool) error {
 	if len(failed) > 0 {
 		return fmt.Errorf("the batches from %v have failed; replay one with: go run ./internal/lab/cmd/sim -vrrp -v -from %d -to %d", failed, failed[0], failed[0]+batch)
 	}
-	fmt.Printf("%d sequences have passed; the first %d numbers are those of one and two events\n", played, short)
+	fmt.Printf("%d sequences have no new finding; the first %d numbers are those of one and two events\n", played, short)
 	return nil
 }
