@@ -99,3 +99,20 @@ func TestRestartOfThreeDaemonsPromotesNoStandbyThatReportsSooner(t *testing.T) {
 		}
 	})
 }
+
+func TestRollingRestartLeavesOnlyShortGaps(t *testing.T) {
+	for _, nodes := range testutil.Sample(2, 3) {
+		daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+			files := []string{daemontest.File(150), daemontest.File(100), daemontest.File(50)}[:nodes]
+			all := w.Start(files...)
+			w.AwaitHealthy(all...)
+			before := w.Takeovers()
+			for i, m := range all {
+				restartWith(m, files[i])
+			}
+			if gap, moves := w.LongestGap(), w.Takeovers()-before; gap > 50*time.Millisecond || moves != 2 {
+				t.Errorf("%d nodes: %d moves, with a gap of up to %v", nodes, moves, gap)
+			}
+		})
+	}
+}

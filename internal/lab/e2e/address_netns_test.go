@@ -3,12 +3,10 @@ package e2e
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -34,14 +32,9 @@ func TestDeletedAddressIsRestoredAndAnnounced(t *testing.T) {
 		}
 	}
 	capture := get[*netlab.Capture](t)(c.Lab.Client(0).StartCapture(netlab.Front))
-	control := netlab.StartControl(0)
-	defer control.Stop()
-	var returns []time.Duration
-	for range 3 {
-		// ip(8) takes a while to start; the time counts from when the address is gone.
+	for range 3 { // vip.TestRemovedBySomeoneElseComesBack shows in virtual time that nothing delays the return
 		before := capture.Count(vip4, o.Host.Name())
 		exec1(t, o.Host, "bash", "-c", fmt.Sprintf("ip address del $(ip -o -4 address show dev eth0 to %v | awk '{print $4}') dev eth0", vip4))
-		gone := boottime.Now()
 		netlab.MustWait(t, 10*time.Second, "the address to be back", func() error {
 			has, err := o.Host.Has(vip4)
 			if err == nil && !has {
@@ -49,8 +42,6 @@ func TestDeletedAddressIsRestoredAndAnnounced(t *testing.T) {
 			}
 			return err
 		})
-		back := boottime.Now()
-		returns = append(returns, back-gone-control.Total(gone, back))
 		netlab.MustWait(t, 5*time.Second, "new announcements", func() error {
 			if n := capture.Count(vip4, o.Host.Name()) - before; n < 1 {
 				return fmt.Errorf("%d", n)
@@ -58,9 +49,6 @@ func TestDeletedAddressIsRestoredAndAnnounced(t *testing.T) {
 			return nil
 		})
 	}
-	// All namespaces share the kernel's lock for addresses, so another test can delay one return. Polling would delay each.
-	slices.Sort(returns)
-	within(t, "the median return", returns[1], 100*time.Millisecond, 0)
 	if !strings.Contains(o.Daemon().Output(), "address put back") {
 		t.Errorf("it is not in the log:\n%s", o.Daemon().Tail(2000))
 	}

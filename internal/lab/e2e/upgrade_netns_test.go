@@ -193,12 +193,11 @@ func rollThrice(t *testing.T, c *Cluster, previous string, mixed func(*Node)) {
 	judgePlannedMoves(t, prober.Answers(), control, 9, patientHeartbeat)
 }
 
-// judgePlannedMoves holds the gap at each change of the answering node against 50 ms, beside what
-// the machine stalled. The control probe misses stalls of the disk, so two moves may take longer.
-// No silence, with or without a move, may be as long as a failover.
+// judgePlannedMoves demands that no silence, beside what the machine stalled, is as long as a failover.
+// TestRollingRestartLeavesOnlyShortGaps has the limit of each move, in virtual time.
 func judgePlannedMoves(t *testing.T, answers []netlab.Answer, control *netlab.ControlProbe, moves int, timeout time.Duration) {
 	t.Helper()
-	var gaps, unexcused []time.Duration
+	var gaps []time.Duration
 	var longest time.Duration
 	for i := 1; i < len(answers); i++ {
 		last, first := answers[i-1], answers[i]
@@ -207,15 +206,12 @@ func judgePlannedMoves(t *testing.T, answers []netlab.Answer, control *netlab.Co
 		}
 		if last.Holder != first.Holder {
 			gaps = append(gaps, first.At-last.At)
-			unexcused = append(unexcused, first.At-last.At-control.Total(last.At, first.At))
 		}
 	}
 	if len(gaps) < moves {
 		t.Fatalf("the prober saw %d moves, want at least %d", len(gaps), moves)
 	}
 	slices.Sort(gaps)
-	slices.Sort(unexcused)
 	t.Logf("%d moves: median %v, worst %v", len(gaps), gaps[len(gaps)/2], gaps[len(gaps)-1])
-	within(t, "the third slowest move", unexcused[len(gaps)-3], 50*time.Millisecond, 0)
 	within(t, "the longest silence", longest, timeout/2, 0)
 }
