@@ -30,7 +30,7 @@ const (
 )
 
 // noQuorumFix is what to do when there is no quorum.
-const noQuorumFix = `start the missing nodes again; only if they are lost permanently, run raftvip recover (docs/operations.md)`
+const noQuorumFix = `start the missing nodes again, or give their new addresses to raftvip node peers; only if they are lost permanently, run raftvip recover (docs/operations.md)`
 
 // A QuorumWatch logs, on every remaining node and once per change, that the cluster has no quorum
 // and which voters are missing.

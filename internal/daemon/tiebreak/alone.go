@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/pair"
@@ -28,6 +29,12 @@ type solitude struct {
 	waive string
 	// lost means that the peer has taken the addresses through the provider's API.
 	lost bool
+	// newcomer names a third member, which cannot vote while the peer is away, or is "".
+	newcomer string
+	// joinsByFile means that a new machine has the secret, and needs no token.
+	joinsByFile bool
+	// mayHaveMoved means that this node has a new address, or has not heard its peer since it started.
+	mayHaveMoved bool
 }
 
 func (s *Service) solitude() solitude {
@@ -39,6 +46,14 @@ func (s *Service) solitude() solitude {
 			out.serving = true
 		}
 	}
+	peer := s.keeper.Status().PeerID
+	for _, n := range known.SortedNodes() {
+		if n.ID != self.ID && n.ID != peer {
+			out.newcomer = n.Name
+		}
+	}
+	heard := slices.ContainsFunc(s.node.Reports(), func(r cluster.SeenReport) bool { return r.NodeID == peer })
+	out.joinsByFile, out.mayHaveMoved = len(s.cfg.File().Raft.Peers) > 0, !heard || self.Address != s.node.Advertise()
 	fit, _ := s.cfg.Owners.Fit()
 	switch err := s.lan.Hindrance(); {
 	case !fit:
@@ -65,7 +80,7 @@ func (s *Service) solitude() solitude {
 func (d *description) alone(t state.Tiebreak) {
 	d.Away = &api.AwayPeer{Name: d.peer, Stopped: d.status.Peer.Stopping && !d.sighting.Runs, Runs: d.sighting.Runs, Serves: d.sighting.Serves}
 	peer := d.peer + " does not respond"
-	start := fmt.Sprintf("start %s; to replace it for good, switch it off and run: raftvip token create --replace %[1]s", d.peer)
+	start := d.startOrReplace()
 	recover := fmt.Sprintf("start %s; only if it is lost permanently, run: raftvip recover", d.peer)
 	switch {
 	case d.Away.Runs:
@@ -73,7 +88,9 @@ func (d *description) alone(t state.Tiebreak) {
 		start = "check that both nodes still have their own addresses; then open the daemons' port between the nodes, or repair that link; see: raftvip doctor"
 	case d.Away.Stopped:
 		peer = d.peer + " was stopped"
-		start = "start raftvip on " + d.peer + " again: systemctl enable --now raftvip"
+		if d.newcomer == "" {
+			start = "start raftvip on " + d.peer + " again: systemctl enable --now raftvip"
+		}
 	}
 	onLAN, holds := t.Mode.StandsIn(), d.Holder == d.self
 	switch {
@@ -107,6 +124,21 @@ func (d *description) alone(t state.Tiebreak) {
 	default:
 		d.problem(recover, "%s, and %s has not obtained the third vote", peer, d.self)
 	}
+	if last := &d.Problems[len(d.Problems)-1]; d.mayHaveMoved {
+		last.Fix = fmt.Sprintf("if both nodes have new addresses, give that of %s to raftvip node peers; otherwise %s", d.peer, last.Fix)
+	}
+}
+
+// startOrReplace says what to do about a silent peer. A machine that has joined, or will by its file, cannot use a token.
+func (d *description) startOrReplace() string {
+	remove := "switch it off for good and run: raftvip node remove " + d.peer + " --force"
+	switch {
+	case d.newcomer != "":
+		return fmt.Sprintf("start %s; or, to let %s vote in its place, %s", d.peer, d.newcomer, remove)
+	case d.joinsByFile:
+		return fmt.Sprintf("start %s, or a replacement with its name and address; for any other replacement, %s", d.peer, remove)
+	}
+	return fmt.Sprintf("start %s; to replace it for good, switch it off and run: raftvip token create --replace %[1]s", d.peer)
 }
 
 // RefuseRemoval refuses to remove a peer that may be standing in, now or later. This node would become the only
