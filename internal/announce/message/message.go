@@ -81,6 +81,8 @@ type Answer struct {
 	// network's name for the machine that has them, or "" if that is unknown.
 	Here   bool   `json:"here,omitempty"`
 	Holder string `json:"holder,omitempty"`
+	// Self, with Observe, has the names by which Holder refers to this machine on other nodes. It is optional.
+	Self []string `json:"self,omitempty"`
 	// Changed is true if Ensure had to change something.
 	Changed bool `json:"changed,omitempty"`
 	// Pending is true if the network has accepted all changes of Ensure, but their result cannot be

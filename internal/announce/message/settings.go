@@ -97,7 +97,7 @@ type Cloud struct {
 	// defaults.
 	Endpoint string `json:"endpoint,omitempty"`
 	Metadata string `json:"metadata,omitempty"`
-	// MaxMoves limits how often per hour the driver moves an instance's addresses to this node.
+	// MaxMoves limits how often per hour the driver takes an instance's addresses back. Takeovers are free.
 	// Default 20.
 	MaxMoves int `json:"max_moves"`
 	// Strict takes an address only from the holder that was observed (compare and swap). That costs

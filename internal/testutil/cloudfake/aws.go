@@ -279,14 +279,29 @@ func (c *AWS) assign(r *http.Request) (object, *awsError) {
 		}
 	}
 	for _, a := range all {
-		for _, other := range c.machines {
-			other.addresses = slices.DeleteFunc(other.addresses, func(has netip.Addr) bool { return has == a })
+		if !c.faults.Abort {
+			c.reassign(m.Name, a)
 		}
-		m.addresses = append(m.addresses, a)
-		c.moved(a, m.nic())
 	}
 	m.pending, m.arrives = c.faults.Steps, time.Now().Add(c.faults.Delay)
 	return object{"return": true, "networkInterfaceId": m.nic()}, nil
+}
+
+// Reassign moves a private address as the console would. The machine "" unassigns it.
+func (c *AWS) Reassign(machine string, a netip.Addr) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.reassign(machine, a)
+}
+
+func (c *AWS) reassign(machine string, a netip.Addr) {
+	for _, m := range c.machines {
+		m.addresses = slices.DeleteFunc(m.addresses, func(has netip.Addr) bool { return has == a })
+		if m.Name == machine {
+			m.addresses = append(m.addresses, a)
+			c.moved(a, m.nic())
+		}
+	}
 }
 
 func (c *AWS) unassign(r *http.Request) (object, *awsError) {

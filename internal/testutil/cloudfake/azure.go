@@ -115,6 +115,15 @@ func (c *Azure) tell(r *http.Request) answer {
 			zone = c.machines[i].Zone
 		}
 		return ok(object{"name": name, "zone": zone, "resourceGroupName": "g", "subscriptionId": "s", "resourceId": azureGroup + "Microsoft.Compute/virtualMachines/" + name})
+	case r.PathValue("item") == "instance/network":
+		var all []object
+		for _, m := range c.machines {
+			if m.Name == r.PathValue("name") {
+				subnet := object{"address": netip.PrefixFrom(m.Address, 16).Masked().Addr(), "prefix": "16"}
+				all = append(all, object{"macAddress": strings.ReplaceAll(m.MAC, ":", ""), "ipv4": object{"subnet": []object{subnet}}})
+			}
+		}
+		return ok(object{"interface": all})
 	case r.FormValue("client_id") != c.Identity:
 		return says(http.StatusBadRequest, object{"error": "invalid_request", "error_description": "Multiple user assigned identities exist"})
 	case r.PathValue("item") == "identity/oauth2/token":

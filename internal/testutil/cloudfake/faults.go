@@ -29,8 +29,9 @@ type Faults struct {
 	Busy          int    // so many changes are refused, as another operation is still running
 	Forbid        string // a permission that the role lacks, in the provider's words
 
-	Hang int // so many changes are neither carried out nor answered
-	Lose int // so many changes are carried out, and answered with an internal error
+	Hang  int  // so many changes are neither carried out nor answered
+	Lose  int  // so many changes are carried out, and answered with an internal error
+	Abort bool // a change is accepted, and has no effect; AWS has that for private addresses
 
 	// Steps is how often one has to ask for a change that goes on after its answer until it is over;
 	// less than 0: it never is.

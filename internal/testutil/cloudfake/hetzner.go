@@ -17,6 +17,9 @@ type Hetzner struct {
 	aliases  map[int][]string // by the ID of the server
 	actions  actions
 	status   map[int]string // of the members of the network; the default is ok
+
+	// RefusesAssigned refuses to assign a floating IP that a server has. Set it before the first request.
+	RefusesAssigned bool
 }
 
 type hetznerFloating struct {
@@ -53,6 +56,10 @@ func NewHetzner(floating []string, aliases ...string) *Hetzner {
 		return failed(http.StatusNotFound, "not_found", "floating IP not found")
 	})
 	h.handle("POST /floating_ips/{id}/actions/assign", h.assign)
+	h.handle("POST /floating_ips/{id}/actions/unassign", func(r *http.Request) answer {
+		f := h.floatingIP(r)
+		return h.start("unassign_floating_ip", strconv.Itoa(f.Server), func() { f.Server = 0 })
+	})
 	h.handle("GET /servers/{id}", h.server)
 	h.handle("PUT /servers/{id}", h.server)
 	h.handle("POST /servers/{id}/actions/change_alias_ips", h.changeAliases)
@@ -84,6 +91,9 @@ func (h *Hetzner) assign(r *http.Request) answer {
 	f := h.floatingIP(r)
 	if _, ok := h.aliases[to.Server]; !ok || f == nil {
 		return failed(http.StatusNotFound, "not_found", "floating IP or server not found")
+	}
+	if h.RefusesAssigned && f.Server != 0 {
+		return failed(http.StatusUnprocessableEntity, "floating_ip_assigned", "the floating IP is already assigned")
 	}
 	return h.start("assign_floating_ip", strconv.Itoa(to.Server), func() { f.Server = to.Server })
 }
@@ -177,4 +187,12 @@ func (h *Hetzner) SetStatus(server int, status string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.status = map[int]string{server: status}
+}
+
+// Unassigned frees the floating IPs, and returns h. Call it before the first request.
+func (h *Hetzner) Unassigned() *Hetzner {
+	for _, f := range h.floating {
+		f.Server = 0
+	}
+	return h
 }

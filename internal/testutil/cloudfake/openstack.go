@@ -184,3 +184,11 @@ func (c *OpenStack) Holders() map[string]string {
 	}
 	return all
 }
+
+// Unassigned frees the floating IPs, and returns c. Call it before the first request.
+func (c *OpenStack) Unassigned() *OpenStack {
+	for _, f := range c.floating {
+		f.Port, f.Fixed = nil, nil
+	}
+	return c
+}

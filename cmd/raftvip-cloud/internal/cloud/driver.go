@@ -81,7 +81,7 @@ func (d *Driver) Do(ctx context.Context, r message.Request) (message.Answer, err
 	case message.Observe:
 		var s Location
 		s, err = p.Observe(ctx, r.Addresses)
-		a.Here, a.Holder = s.Here, s.Holder
+		a.Here, a.Holder, a.Self = s.Here, s.Holder, s.Self
 	case message.Ensure:
 		ctx, done := d.move(ctx, r)
 		defer done()
@@ -91,7 +91,9 @@ func (d *Driver) Do(ctx context.Context, r message.Request) (message.Answer, err
 			a.Pending = true
 			Warn(ctx, "the provider has accepted the move, but its result is unknown: "+m.unconfirmed.Error())
 		}
-		a.Here = err == nil && !a.Pending
+		if a.Here = err == nil && !a.Pending; a.Here {
+			m.confirmed(a.Changed)
+		}
 		if err != nil && errors.Is(context.Cause(ctx), errLapsed) {
 			err = fmt.Errorf("%w: %w", errLapsed, err) // not every library passes the cause on
 		}
@@ -184,7 +186,7 @@ func (d *Driver) move(ctx context.Context, r message.Request) (context.Context, 
 		d.owned[r.Group] = o
 	}
 	d.mu.Unlock()
-	ctx, cancel := context.WithCancelCause(d.budgets.withMove(ctx, r.Instance))
+	ctx, cancel := context.WithCancelCause(d.budgets.withMove(ctx, r.Instance, takeover{o.ctx.Done(), r.Epoch, r.Addresses}))
 	stop := context.AfterFunc(o.ctx, func() { cancel(errLapsed) })
 	return ctx, func() { stop(); cancel(nil) }
 }

@@ -90,19 +90,46 @@ func TestRequestIsNotSentIfTheLeaseEndsWhileConnecting(t *testing.T) {
 	}
 }
 
-func TestMaxMovesLimitsMovesPerHour(t *testing.T) {
+func TestMaxMovesLimitsOnlyAFight(t *testing.T) {
 	n, _, arrived := start(t, message.Cloud{MaxMoves: 4}, httptrace.ClientTrace{}, fine)
-	for range 2 {
+	for range 3 { // the takeover is free
 		if a := n.Own(1); !a.OK {
 			t.Fatal(a.Error)
 		}
 	}
 	a := n.Own(1)
-	if a.OK || a.Error.Class != message.Throttled || arrived.Load() != 2 {
-		t.Fatalf("the third move: %+v", a)
+	if a.OK || a.Error.Class != message.Throttled || arrived.Load() != 3 {
+		t.Fatalf("the third move back: %+v", a)
 	}
 	if wait := time.Duration(a.Error.RetryAfterMS) * time.Millisecond; wait < 29*time.Minute || wait > 30*time.Minute {
 		t.Errorf("the next move is in %s", wait)
+	}
+	for epoch := range uint64(25) {
+		n.Takes(2 + epoch)
+	}
+	added := cloudtest.Address("10.0.0.51")
+	n.Takes(26, added)
+	if a := n.Own(26, added); a.OK {
+		t.Error("a takeover has refilled the budget")
+	}
+}
+
+func TestFailedMovesSpendNoBudget(t *testing.T) {
+	var fails atomic.Bool
+	n, _, _ := start(t, message.Cloud{MaxMoves: 1}, httptrace.ClientTrace{}, func(w http.ResponseWriter, _ *http.Request) {
+		if fails.Load() {
+			w.WriteHeader(http.StatusAccepted) // which the poster takes for a failed action
+		}
+	})
+	for _, move := range []string{"the takeover", "the move back"} {
+		fails.Store(true)
+		for range 5 {
+			n.Own(1)
+		}
+		fails.Store(false)
+		if a := n.Own(1); !a.OK {
+			t.Errorf("%s: %v", move, a.Error)
+		}
 	}
 }
 

@@ -116,11 +116,7 @@ func (g *gate) RoundTrip(r *http.Request) (*http.Response, error) {
 	}}
 	answer, err := g.send(r.WithContext(httptrace.WithClientTrace(r.Context(), &trace)))
 	if err != nil {
-		move.count() // it may have arrived
 		return nil, cmp.Or(permit.Check(margin), err)
-	}
-	if answer.StatusCode < http.StatusBadRequest {
-		move.count()
 	}
 	return answer, nil
 }

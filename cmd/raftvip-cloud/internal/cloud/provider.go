@@ -30,12 +30,20 @@ type Provider interface {
 type Location struct {
 	Here   bool   // all of them to this machine
 	Holder string // who has them otherwise, as the cloud calls it; "": nobody, or not known
+	// Self has every name that Holder can be on another machine while this one has the addresses.
+	Self []string
 }
 
 // See adds one address to a location that began with Here. The first known holder counts.
-func (l *Location) See(here bool, holder string) {
+// self are this machine's names for that address.
+func (l *Location) See(here bool, holder string, self ...string) {
+	for _, name := range self {
+		if name != "" && !slices.Contains(l.Self, name) {
+			l.Self = append(l.Self, name)
+		}
+	}
 	if !here && (l.Here || l.Holder == "") {
-		*l = Location{Holder: holder}
+		l.Here, l.Holder = false, holder
 	}
 }
 

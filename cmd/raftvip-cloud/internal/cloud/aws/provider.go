@@ -104,7 +104,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 		return cloud.Location{}, err
 	}
 	sight := cloud.Location{Here: true}
-	see := func(own, holder string) { sight.See(own == holder, holder) }
+	see := func(own, holder string) { sight.See(own == holder, holder, own) }
 	for device, addresses := range w.private {
 		own, err := p.nic(ctx, device)
 		if err != nil {
@@ -129,7 +129,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 		if err != nil {
 			return cloud.Location{}, err
 		}
-		see(own.id, at.holder(e))
+		sight.See(own.id == at.holder(e), at.NIC, own.id)
 	}
 	for _, r := range w.routes {
 		own, found, err := p.findRoutes(ctx, r)

@@ -3,6 +3,7 @@ package azure
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -98,6 +99,11 @@ func (p *Provider) checkConfigured(ctx context.Context, n network, all []configu
 			return err
 		}
 		from := n.holder(own, a.address)
+		if from == nil {
+			if err := p.checkSubnet(ctx, own, a.address); err != nil {
+				return err
+			}
+		}
 		needs = slices.Concat(needs, own.needs(), cmp.Or(from, own).needs())
 		if a.public != "" {
 			if err := p.checkPublic(ctx, a, from); err != nil {
@@ -107,6 +113,40 @@ func (p *Provider) checkConfigured(ctx context.Context, n network, all []configu
 		}
 	}
 	return p.permitted(ctx, needs...)
+}
+
+// checkSubnet refuses an address that no IP configuration of an interface can have. The metadata has only IPv4 subnets.
+func (p *Provider) checkSubnet(ctx context.Context, own *nic, a netip.Addr) error {
+	var told struct {
+		Interface []struct {
+			MACAddress string
+			IPv4       struct {
+				Subnet []struct{ Address, Prefix string }
+			}
+		}
+	}
+	b, err := p.interfaces(ctx)
+	if err = cmp.Or(err, json.Unmarshal(b, &told)); err != nil {
+		cloud.Warn(ctx, "cannot compare the address with the subnet: "+err.Error())
+		return nil
+	}
+	var subnets []string
+	for _, i := range told.Interface {
+		if !strings.EqualFold(i.MACAddress, strings.ReplaceAll(own.Properties.MAC, "-", "")) {
+			continue
+		}
+		for _, s := range i.IPv4.Subnet {
+			subnet, err := netip.ParsePrefix(s.Address + "/" + s.Prefix)
+			if mayFit := err != nil || a.Is6() || subnet.Contains(a); mayFit {
+				return nil
+			}
+			subnets = append(subnets, subnet.String())
+		}
+	}
+	if len(subnets) == 0 {
+		return nil
+	}
+	return cloud.Fault(fmt.Sprintf("move %s to %s", a, own.Name), fmt.Errorf("it is not in the subnet %s", strings.Join(subnets, " or ")), message.Config)
 }
 
 // checkPublic checks that a public IP fits this machine, and that it is free or attached to the address

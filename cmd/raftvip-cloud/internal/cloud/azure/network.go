@@ -27,8 +27,12 @@ func (p *Provider) network(ctx context.Context, w wanted) (network, error) {
 	if err == nil && !n.complete(w) {
 		err = p.unlisted(ctx, &n)
 	}
-	if cloud.Is(err, message.Auth) || err == nil && !n.complete(w) {
+	readsGroup := err == nil
+	if cloud.Is(err, message.Auth) || readsGroup && !n.complete(w) {
 		err = p.search(ctx, &n, w, "/subscriptions/"+p.self.Subscription+"/providers/Microsoft.Network/")
+	}
+	if _, unknown := n.own(""); readsGroup && unknown == nil && cloud.Is(err, message.Auth) {
+		return n, nil // the role may cover only the resource group, and Azure refuses an address that is in use
 	}
 	return n, err
 }

@@ -34,9 +34,11 @@ type Provider struct {
 	endpoint string
 	project  string // the subscription of the route tables
 	self     machine
-	moving   cloud.ChangeLock // to change network interfaces
-	networks cloud.Memory[network]
-	tables   cloud.Memory[routeTable]
+	// interfaces reads the metadata of this machine's network.
+	interfaces func(context.Context) ([]byte, error)
+	moving     cloud.ChangeLock // to change network interfaces
+	networks   cloud.Memory[network]
+	tables     cloud.Memory[routeTable]
 	// seen has the IDs of the interfaces that have mattered before, as keys.
 	seen sync.Map
 }
@@ -60,6 +62,9 @@ func New(ctx context.Context, s message.Cloud, client *http.Client) (cloud.Provi
 	p := &Provider{endpoint: endpoint, moving: cloud.NewChangeLock()}
 	if err := json.Unmarshal(b, &p.self); err != nil {
 		return nil, cloud.Fault("read the metadata of this machine", err, message.Retryable)
+	}
+	p.interfaces = func(ctx context.Context) ([]byte, error) {
+		return cloud.Metadata(ctx, client, metadataURL(s.Metadata)+"instance/network?api-version=2021-02-01", asked)
 	}
 	p.project = cmp.Or(s.Project, p.self.Subscription)
 	p.client, err = cloud.WithTokens(client, func(c *http.Client) (oauth2.TokenSource, error) { return tokenSource(c, s, endpoint) })
@@ -200,7 +205,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 		if err != nil {
 			return cloud.Location{}, err
 		}
-		s.See(own.delivers(a), n.holder(own, a.address).machine())
+		s.See(own.delivers(a), n.holder(own, a.address).machine(), own.machine())
 	}
 	for _, r := range w.routes {
 		hop, err := n.hop(r)
@@ -211,7 +216,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 		if err != nil {
 			return cloud.Location{}, err
 		}
-		s.See(found.delivers(hop), found.holder())
+		s.See(found.delivers(hop), found.holder(), hop)
 	}
 	return s, nil
 }

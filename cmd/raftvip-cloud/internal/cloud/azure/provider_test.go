@@ -319,3 +319,21 @@ func TestThrottledPollIsPending(t *testing.T) {
 		t.Errorf("%+v, %v", a, a.Error)
 	}
 }
+
+func TestAddressOutsideTheSubnetIsRefused(t *testing.T) {
+	lb1 := cloudtest.Start(t, maker, settings(cloudtest.Serve(t, subscription()), "lb1"))
+	lb1.Refuses(message.Config, "not in the subnet 10.0.0.0/16", cloudtest.Address("192.0.2.10", "nic_ip"))
+}
+
+func TestFreeAddressNeedsNoAccessToTheSubscription(t *testing.T) {
+	f := subscription()
+	lb1 := cloudtest.Start(t, maker, settings(cloudtest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/subscriptions/s/providers/") {
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		f.ServeHTTP(w, r)
+	})), "lb1"))
+	lb1.Ready("", configured)
+	lb1.Takes(1, configured)
+}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"testing"
 	"time"
 
@@ -56,6 +57,7 @@ func (c Contract) Check(t *testing.T) {
 	if c.Next == "" {
 		return
 	}
+	t.Run("names", c.names)
 	t.Run("the last read is outdated", c.outdated)
 	t.Run("late, with the gate", func(t *testing.T) { c.late(t, true) })
 	t.Run("late, without the gate", func(t *testing.T) { c.late(t, false) })
@@ -96,6 +98,18 @@ func (c Contract) move(t *testing.T) {
 	}
 	if a := n.Ask(message.Observe, c.Address); !a.OK || !a.Here {
 		t.Errorf("after: %+v, %v", a, a.Error)
+	}
+}
+
+// names checks that a node can tell its peer from a stranger. Otherwise two nodes would fight in a split.
+func (c Contract) names(t *testing.T) {
+	_, settings := c.start(t)
+	n, next := Start(t, c.Maker, settings(c.Self)), Start(t, c.Maker, settings(c.Next))
+	asStandby := n.Ask(message.Observe, c.Address).Self
+	n.Takes(1, c.Address)
+	asOwner, seen := n.Ask(message.Observe, c.Address).Self, next.Ask(message.Observe, c.Address)
+	if !slices.Equal(asStandby, asOwner) || !slices.Contains(asOwner, seen.Holder) || slices.Contains(seen.Self, seen.Holder) {
+		t.Errorf("the holder calls itself %q and then %q; its peer sees %+v", asStandby, asOwner, seen)
 	}
 }
 

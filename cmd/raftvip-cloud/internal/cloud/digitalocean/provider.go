@@ -83,13 +83,15 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 	if err != nil {
 		return cloud.Location{}, err
 	}
-	i := slices.IndexFunc(found, func(r reserved) bool { return r.droplet != self })
-	if i < 0 {
-		return cloud.Location{Here: true}, nil
+	name := func(droplet int) string {
+		if droplet == 0 {
+			return ""
+		}
+		return fmt.Sprintf("droplet %d", droplet)
 	}
-	var s cloud.Location
-	if found[i].droplet != 0 {
-		s.Holder = fmt.Sprintf("droplet %d", found[i].droplet)
+	s := cloud.Location{Here: true}
+	for _, r := range found {
+		s.See(r.droplet == self, name(r.droplet), name(self))
 	}
 	return s, nil
 }

@@ -244,19 +244,17 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 	s := cloud.Location{Here: true}
 	err := p.each(ctx, all, func(m machine, own instance, n nic, some []aliased) error {
 		missing := n.without(some)
-		if len(missing) == 0 {
+		if s.See(len(missing) == 0, "", own.Name); len(missing) == 0 {
 			return nil
 		}
 		holders, err := p.holders(ctx, m, n, missing)
-		if len(holders) == 0 {
-			s.See(false, "")
-		}
 		for _, h := range holders {
 			s.See(false, h.instance.Name)
 		}
 		return err
 	}, func(r routing) error {
-		s.See(r.location())
+		here, holder := r.location()
+		s.See(here, holder, r.own.Name, r.wanted.Address)
 		return nil
 	})
 	return s, err

@@ -72,6 +72,29 @@ func (p *Provider) members(ctx context.Context, n *hcloud.Network) ([]*hcloud.Ne
 	return m, fault("list members of network "+n.Name, err)
 }
 
+type networkFinder func(context.Context, *hcloud.Server, []message.Address) ([]network, error)
+
+// knownNetworks is findNetworks for the frequent looks. It reads only the members, which saves two requests of three.
+func (p *Provider) knownNetworks(ctx context.Context, self *hcloud.Server, all []message.Address) (found []network, err error) {
+	for _, a := range all {
+		stored, known := p.networkOf.Load(a.Address)
+		if !known {
+			return p.findNetworks(ctx, self, all)
+		}
+		of := network{Network: stored.(*hcloud.Network)}
+		i := slices.IndexFunc(found, func(n network) bool { return n.ID == of.ID })
+		if i < 0 {
+			if of.members, err = p.members(ctx, of.Network); err != nil {
+				p.networkOf.Delete(a.Address) // the network may have been replaced
+				return nil, err
+			}
+			i, found = len(found), append(found, of)
+		}
+		found[i].wanted = append(found[i].wanted, a.Address)
+	}
+	return found, nil
+}
+
 // findNetworks returns the networks that the addresses are in, with those who have addresses
 // there.
 func (p *Provider) findNetworks(ctx context.Context, self *hcloud.Server, all []message.Address) ([]network, error) {
@@ -101,6 +124,7 @@ func (p *Provider) findNetworks(ctx context.Context, self *hcloud.Server, all []
 			in := n.IPRange.Contains(a.Address.AsSlice())
 			if in {
 				of.wanted = append(of.wanted, a.Address)
+				p.networkOf.Store(a.Address, n)
 			}
 			return in
 		})

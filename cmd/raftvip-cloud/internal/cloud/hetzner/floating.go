@@ -78,7 +78,7 @@ func (p *Provider) assign(ctx context.Context, s state) (changed bool, err error
 		for _, f := range left {
 			attempt := fmt.Sprintf("assign floating IP %s to server %d", f.Name, s.self.ID)
 			e := cloud.Change(ctx, attempt, func() error {
-				action, _, err := p.api.FloatingIP.Assign(ctx, f, s.self)
+				action, err := p.reassign(ctx, f, s.self)
 				if err == nil {
 					running = append(running, action)
 				}
@@ -101,4 +101,20 @@ func (p *Provider) assign(ctx context.Context, s state) (changed bool, err error
 		left = locked
 	}
 	return changed, err
+}
+
+// reassign begins to assign a floating IP. Hetzner's own tools do that directly, but its API description also lists a
+// refusal for an assigned one.
+func (p *Provider) reassign(ctx context.Context, f *hcloud.FloatingIP, to *hcloud.Server) (*hcloud.Action, error) {
+	action, _, err := p.api.FloatingIP.Assign(ctx, f, to)
+	if mayBeHere := cloud.Blind(ctx); mayBeHere || !hcloud.IsError(err, "floating_ip_assigned") {
+		return action, err
+	}
+	if action, _, err = p.api.FloatingIP.Unassign(ctx, f); err == nil {
+		err = p.api.Action.WaitFor(ctx, action)
+	}
+	if err == nil {
+		action, _, err = p.api.FloatingIP.Assign(ctx, f, to)
+	}
+	return action, err
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,8 @@ type Provider struct {
 	self     atomic.Int64     // the ID of this server; 0: not asked yet
 	moving   cloud.ChangeLock // to move alias IPs
 	floating cloud.Memory[[]*hcloud.FloatingIP]
+	// networkOf has the *hcloud.Network of each alias that was looked up, by netip.Addr.
+	networkOf sync.Map
 }
 
 // New returns a provider. It sends nothing yet.
@@ -60,7 +63,7 @@ func Reads(r *http.Request) bool { return r.Method == http.MethodPut }
 // Preflight checks that the objects exist and sends empty updates. These change nothing, but fail
 // with a read-only token.
 func (p *Provider) Preflight(ctx context.Context, all, beside []message.Address) error {
-	s, err := p.fetch(ctx, all)
+	s, err := p.fetch(ctx, all, p.findNetworks)
 	if err != nil {
 		return err
 	}
@@ -95,11 +98,11 @@ func refused(attempt string, err error) error {
 
 // Observe asks who has the addresses.
 func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Location, error) {
-	s, err := p.fetch(ctx, all)
+	s, err := p.fetch(ctx, all, p.knownNetworks)
 	if err != nil {
 		return cloud.Location{}, err
 	}
-	sight := cloud.Location{Here: true}
+	sight := cloud.Location{Here: true, Self: []string{fmt.Sprintf("server %d", s.self.ID)}}
 	see := func(holder int64) {
 		if holder == s.self.ID {
 			return
@@ -126,7 +129,7 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 // Ensure assigns the floating IPs, and moves the alias IPs, that are not here.
 func (p *Provider) Ensure(ctx context.Context, all []message.Address) (bool, error) {
 	// Aliases are written as a whole list without a condition, so only floating IPs move without a read.
-	s, unread := p.fetch(ctx, all)
+	s, unread := p.fetch(ctx, all, p.findNetworks)
 	if unread != nil && !cloud.Is(unread, message.Throttled) {
 		return false, unread
 	}
@@ -149,7 +152,7 @@ type state struct {
 
 // fetch reads the state of the resources that the announce arguments name. If it cannot
 // read the networks, it returns the floating IPs with the error.
-func (p *Provider) fetch(ctx context.Context, all []message.Address) (state, error) {
+func (p *Provider) fetch(ctx context.Context, all []message.Address, networks networkFinder) (state, error) {
 	var floating, aliases []message.Address
 	for _, a := range all {
 		switch {
@@ -175,7 +178,7 @@ func (p *Provider) fetch(ctx context.Context, all []message.Address) (state, err
 	if s.project, s.floating, err = p.findFloating(ctx, floating); err != nil {
 		return state{}, err
 	}
-	s.networks, err = p.findNetworks(ctx, s.self, aliases)
+	s.networks, err = networks(ctx, s.self, aliases)
 	return s, err
 }
 

@@ -167,3 +167,29 @@ func TestMoveSucceedsIfTheOldServerIsDeleted(t *testing.T) {
 		f.ServeHTTP(w, r)
 	}), "1").Takes(1, cloudtest.Address("10.0.0.50", "alias_ip"))
 }
+
+func TestFloatingIPIsUnassignedFirstIfHetznerDemandsIt(t *testing.T) {
+	f := cloudfake.NewHetzner([]string{"198.51.100.7"})
+	f.RefusesAssigned = true
+	if _, err := provider(t, f).Ensure(t.Context(), []message.Address{cloudtest.Address("198.51.100.7", "floating_ip")}); err != nil {
+		t.Error(err)
+	}
+	cloudtest.Holds(t, f, "1", "198.51.100.7")
+}
+
+func TestEachLookCostsOneRequest(t *testing.T) {
+	f := cloudfake.NewHetzner([]string{"198.51.100.7"}, "10.0.0.50")
+	var requests atomic.Int32
+	url := cloudtest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		f.ServeHTTP(w, r)
+	}))
+	n := cloudtest.Start(t, cloud.Maker{New: hetzner.New}, cloudtest.WithFile(t, settings(url, "1")))
+	for _, a := range []message.Address{cloudtest.Address("198.51.100.7", "floating_ip"), cloudtest.Address("10.0.0.50", "alias_ip")} {
+		n.Takes(1, a)
+		requests.Store(0)
+		if n.Sees(true, a); requests.Load() != 1 {
+			t.Errorf("%v: %d requests", a.Words, requests.Load())
+		}
+	}
+}

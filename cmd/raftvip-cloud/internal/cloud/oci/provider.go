@@ -86,11 +86,11 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 	if err != nil {
 		return cloud.Location{}, err
 	}
-	i := slices.IndexFunc(found, func(t target) bool { return !t.here() })
-	if i < 0 {
-		return cloud.Location{Here: true}, nil
+	s := cloud.Location{Here: true}
+	for _, t := range found {
+		s.See(t.here(), t.VNIC, t.to.ID)
 	}
-	return cloud.Location{Holder: found[i].VNIC}, nil
+	return s, nil
 }
 
 // Ensure moves the addresses that other VNICs have. Each change names the observed version, so the

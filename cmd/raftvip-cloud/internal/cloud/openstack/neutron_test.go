@@ -74,7 +74,7 @@ func TestNeutronServerAcceptsTheDriversRequests(t *testing.T) {
 	b := node("b", http.DefaultTransport)
 	sees := func(want cloud.Location) {
 		t.Helper()
-		if got, err := b.Observe(t.Context(), floating); got != want || err != nil {
+		if got, err := b.Observe(t.Context(), floating); got.Here != want.Here || got.Holder != want.Holder || err != nil {
 			t.Errorf("b sees %+v, %v; want %+v", got, err, want)
 		}
 	}

@@ -73,12 +73,14 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 	if err != nil {
 		return cloud.Location{}, err
 	}
-	for _, w := range s.wanted {
-		if here, holder := s.here(w); !here {
-			return cloud.Location{Holder: holder}, nil
-		}
+	at := cloud.Location{Here: true}
+	for _, own := range s.ports {
+		at.Self = append(at.Self, "port "+own.ID)
 	}
-	return cloud.Location{Here: true}, nil
+	for _, w := range s.wanted {
+		at.See(s.here(w))
+	}
+	return at, nil
 }
 
 // Ensure fixes what Observe finds wrong. The move of a floating IP names the observed revision, so

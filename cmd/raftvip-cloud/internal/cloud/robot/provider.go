@@ -33,6 +33,7 @@ type Provider struct {
 	addresses      func() ([]net.Addr, error)
 	self           atomic.Pointer[server] // nil: not asked yet
 	list           failoverList
+	switches       switchLog
 }
 
 // New returns a provider. It sends nothing yet.
@@ -51,6 +52,7 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 // Preflight checks that the failover IPs and this server exist. A webservice user has all
 // permissions, so no further check is needed.
 func (p *Provider) Preflight(ctx context.Context, all, _ []message.Address) error {
+	p.switches.warn(ctx)
 	_, err := p.fetch(ctx, all, p.recent)
 	return err
 }
@@ -61,11 +63,12 @@ func (p *Provider) Observe(ctx context.Context, all []message.Address) (cloud.Lo
 	if err != nil {
 		return cloud.Location{}, err
 	}
-	i := slices.IndexFunc(found, func(f target) bool { return !f.here })
-	if i < 0 {
-		return cloud.Location{Here: true}, nil
+	p.switches.warn(ctx)
+	s := cloud.Location{Here: true}
+	for _, t := range found {
+		s.See(t.here, t.Active, t.to)
 	}
-	return cloud.Location{Holder: found[i].Active}, nil
+	return s, nil
 }
 
 // Ensure switches the failover IPs that lead to another server. The webservice answers when one is
@@ -80,9 +83,10 @@ func (p *Provider) Ensure(ctx context.Context, all []message.Address) (bool, err
 	errs := make([]error, len(found))
 	var running sync.WaitGroup
 	for i, t := range found {
-		running.Go(func() { errs[i] = p.point(ctx, t) })
+		running.Go(func() { errs[i] = p.switches.count(p.point(ctx, t)) })
 	}
 	running.Wait()
+	p.switches.warn(ctx)
 	return slices.Contains(errs, nil), errors.Join(errs...)
 }
 

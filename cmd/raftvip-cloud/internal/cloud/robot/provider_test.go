@@ -91,3 +91,22 @@ func TestPollingStaysWithinTheQuota(t *testing.T) {
 	n.Takes(1, address("198.51.100.8"))
 	n.Sees(true, address("198.51.100.8"))
 }
+
+func TestWarnsBeforeTheSwitchesRunOut(t *testing.T) {
+	f, ip := cloudfake.NewRobot([]string{"192.0.2.1", "192.0.2.2"}, "198.51.100.7"), address("198.51.100.7")
+	url := cloudtest.Serve(t, f)
+	start := func(main string) *cloudtest.Node {
+		return cloudtest.Start(t, maker, cloudtest.WithFile(t, message.Cloud{Endpoint: url, Profile: main, Credentials: "user:password"}))
+	}
+	a, b := start("192.0.2.1"), start("192.0.2.2")
+	for epoch := range uint64(15) {
+		a.Ready("", ip)
+		a.Takes(2*epoch+1, ip)
+		b.Takes(2*epoch+2, ip)
+	}
+	a.Ready("allows 50", ip)
+	f.Set(cloudfake.Faults{Lose: 1})
+	if failed := a.Own(40, ip); failed.OK || failed.Error.RetryAfterMS < 120_000 {
+		t.Errorf("retries would use up the rest: %+v", failed.Error)
+	}
+}
