@@ -10,7 +10,7 @@ write_files:
     content: |
       raft {
           peers 192.0.2.11 192.0.2.12 192.0.2.13
-          # Two peers are enough with a bucket that the instance role may write; see docs/pair.md.
+          # Two peers are enough with "fencing provider", or with a bucket; see docs/cloud-init.md.
           # tiebreak s3://BUCKET/raftvip
           secret_file /etc/raftvip/secret
       }

@@ -59,6 +59,8 @@ type Config struct {
 	Apart func(group string) bool
 	// Useless reports whether this node could serve no client of a group.
 	Useless func(group string) bool
+	// Indispensable reports whether no other node could serve a group's clients as well. guarded means that only an owner answers.
+	Indispensable func(group string, guarded bool) bool
 	// OpenCloud replaces the program raftvip-cloud in a simulation.
 	OpenCloud func(message.Cloud) Driver
 }
@@ -186,6 +188,7 @@ func (a *Announcers) iterate(refresh bool) time.Duration {
 		now = a.advance(t, false)
 		next = min(next, a.step(t, now))
 		t.followHolder(a.Node, a.peers)
+		t.indispensable = t.meetsAPIFault() && a.Indispensable != nil && a.Indispensable(t.group, !t.byProvider)
 		if t.gone && t.schedule.next == "" && t.schedule.asked == "" {
 			t.cancel()
 			delete(a.tasks, key)
@@ -244,8 +247,15 @@ func (a *Announcers) follow(file *config.Config, units []unit) {
 	for _, t := range a.tasks {
 		t.gone = true
 	}
+	sharing := make(map[string]int) // by driverKey
+	for _, u := range units {
+		sharing[driverKey(u.by, u.instance)]++
+	}
 	for _, u := range units {
 		k := a.kindOf(file, u.by, u.instance)
+		if u.by.Kind == config.AnnounceCloud {
+			k.verify = file.CloudOf(u.by).VerifyEvery(sharing[driverKey(u.by, u.instance)])
+		}
 		d := a.driver(driverKey(u.by, u.instance), k)
 		t := a.tasks[u.key()]
 		if t == nil {
@@ -259,6 +269,7 @@ func (a *Announcers) follow(file *config.Config, units []unit) {
 		t.unit, t.kind, t.driver, t.gone = u, k, d, false
 		if changed {
 			t.flight.at, t.takeovers, t.report.Confirmed = 0, policy.Takeovers{}, api.Confirmed{}
+			t.report.Names, t.peerNames = nil, nil
 		}
 		a.advance(t, changed)
 	}

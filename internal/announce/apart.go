@@ -2,6 +2,7 @@ package announce
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
@@ -51,20 +52,39 @@ func (a *Announcers) look(t *task, now time.Duration) time.Duration {
 	ctx, r, d := t.round, a.request(t, message.Observe), t.driver
 	a.running.Go(func() {
 		defer a.Wake()
-		a.applyLook(ctx, t, d.Ask(ctx, r))
+		answer := d.Ask(ctx, r)
+		a.applyLook(ctx, t, answer, a.Now()-now)
 	})
 	return pollInterval
 }
 
-func (a *Announcers) applyLook(round context.Context, t *task, answer message.Answer) {
+func (a *Announcers) applyLook(round context.Context, t *task, answer message.Answer, took time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if t.turn.asked = false; round.Err() != nil || !t.turn.apart {
 		return
 	}
-	t.turn = t.turn.looked(a.Now(), answer, t.verify)
-	t.report.Holder, t.report.Error, t.report.Class = answer.Holder, "", ""
+	now := a.Now()
 	if e := answer.Error; e != nil {
-		t.report.Error, t.report.Class = e.Text, string(e.Class)
+		t.turn = t.turn.unread(now, e, t.verify)
+		t.turn.at = t.rereadAt(t.turn.at, now, took, answer)
+		t.report.Holder, t.report.Error, t.report.Class = "", e.Text, string(e.Class)
+		return
 	}
+	t.report.Error, t.report.Class = "", ""
+	t.turn = t.turn.saw(now, t.placeOf(answer), t.verify, t.gap())
+	if believed := t.turn.here == answer.Here; believed {
+		t.see(answer)
+	}
+	if t.turn.vacant && t.schedule.epoch != 0 && t.schedule.asked == "" {
+		t.schedule.next, t.schedule.at = message.Ensure, now
+	}
+}
+
+// gap returns for how long a move of the peer may leave the addresses unassigned.
+func (t *task) gap() time.Duration {
+	if slices.ContainsFunc(t.addresses, message.Address.RemovedFirst) {
+		return max(t.timeout, t.turn.slowMove)
+	}
+	return 0
 }

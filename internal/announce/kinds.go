@@ -34,11 +34,16 @@ type kind struct {
 	timeout, verify time.Duration
 	// ready is the interval between preflight checks.
 	ready time.Duration
+	// retry, if not 0, is the longest interval between attempts, unless the network asks for more.
+	retry time.Duration
 	open  func() Driver
 }
 
 // CloudProgram is the driver of all clouds, and the name of its package.
 const CloudProgram = "raftvip-cloud"
+
+// cloudRetry lets a move begin within 30 s of the end of a provider's fault.
+const cloudRetry = 20 * time.Second
 
 // bgpTimeout limits a request to raftvip-bgp, which answers without waiting for its neighbors.
 const bgpTimeout = 10 * time.Second
@@ -49,7 +54,8 @@ func (a *Announcers) kindOf(file *config.Config, by config.Announcer, instance s
 	switch by.Kind {
 	case config.AnnounceCloud:
 		c := file.CloudOf(by)
-		k.timeout, k.verify = c.Timeout, c.VerifyInterval
+		k.timeout, k.verify = c.Timeout, c.VerifyEvery(1)
+		k.retry = max(cloudRetry, message.CloudDrivers[c.Settings.Driver].Pace)
 		if k = a.bundled(k, by, CloudProgram, message.Settings{Cloud: &c.Settings}); a.OpenCloud != nil {
 			k.open = func() Driver { return a.OpenCloud(c.Settings) }
 		}

@@ -132,6 +132,8 @@ func (c schedule) answered(now time.Duration, a message.Answer, verify, timeout 
 		}
 		c.lost = 0
 		return then(message.Observe, verify)
+	case c.failed > 0:
+		return then(message.Ensure, 0) // the pause came before this read
 	}
 	c.lost++
 	if c.lost == 1 {
@@ -172,6 +174,11 @@ func pauseAfter(e *message.Error, n int) time.Duration {
 		pause = doubled(lastPause, n, longPause)
 	}
 	return max(pause, time.Duration(e.RetryAfterMS)*time.Millisecond)
+}
+
+// retryBy returns the latest time for the retry of a request that has failed now, after it took some time.
+func retryBy(now, took, interval time.Duration, e *message.Error) time.Duration {
+	return now + max(interval-took, firstPause, time.Duration(e.RetryAfterMS)*time.Millisecond)
 }
 
 // doubled returns the nth delay of an exponential backoff from first up to last.

@@ -50,7 +50,7 @@ func TestRequestScheduleFollowsOwnership(t *testing.T) {
 		},
 		"a lock counts only after the timeout": {
 			own(s, 5, "ensure 1s"), answer(s, no(message.Conflict, 0), "observe 2s"), answer(2*s, yes, "ensure 2s"),
-			answer(2*s, no(message.Throttled, 0), "ensure 12s"), answer(12*s, no(message.Conflict, 0), "observe 16s"), answer(16*s, yes, "ensure 17s"),
+			answer(2*s, no(message.Throttled, 0), "ensure 12s"), answer(12*s, no(message.Conflict, 0), "observe 16s"), answer(16*s, yes, "ensure 16s"),
 			answer(61*s, no(message.Conflict, 0), "observe 1m9s, failing"), answer(69*s, here, "observe 1m11s"),
 		},
 		"a throttled read does not hold up the write": {

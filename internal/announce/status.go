@@ -74,8 +74,8 @@ func (a *Announcers) publish(now time.Duration) {
 
 // sameProgress compares what other nodes and the tie-breaker wait for.
 func sameProgress(a, b api.Announcer) bool {
-	sameMove := a.Wanted == b.Wanted && a.Here == b.Here && a.Settling == b.Settling
-	sameAnswer := a.Class == b.Class && a.Checked.Equal(b.Checked)
+	sameMove := a.Wanted == b.Wanted && a.Here == b.Here && a.Settling == b.Settling && a.Unassigned == b.Unassigned
+	sameAnswer := a.Class == b.Class && a.Checked.Equal(b.Checked) && slices.Equal(a.Names, b.Names)
 	return !a.ByAPI || sameMove && sameAnswer
 }
 

@@ -27,6 +27,10 @@ type task struct {
 	flight    preflight
 	report    api.Announcer
 	turn      turn
+	// peerNames are the provider's names for the other node of a pair, as it has last reported them.
+	peerNames []string
+	// indispensable is the result of Config.Indispensable while the API fails.
+	indispensable bool
 	// holds: this node is the last confirmed holder. peerHolds: another is. onlyPeerHolds: the only other node is.
 	holds, peerHolds, onlyPeerHolds bool
 	failed                          message.Error                     // of the last failed ensure request
@@ -55,6 +59,7 @@ func (t *task) update(now time.Duration, l ownership, changed bool) {
 	t.turn = t.turn.restart(now, changed)
 	t.round, t.cancel = context.WithCancel(context.Background())
 	t.report.Here, t.report.Holder, t.report.Error, t.report.Class = false, "", "", ""
+	t.report.Unassigned = false
 	if t.schedule.next == message.Ensure {
 		t.driver.Hurry()
 	}
@@ -146,6 +151,13 @@ func (a *Announcers) applyAnswer(t *task, round uint64, verb message.Verb, answe
 	switch {
 	case verb == message.Preflight:
 		t.checked(now, answer, log)
+		// A standby that seems unfit gets no group, so it must notice the provider's recovery as soon as an owner.
+		if mayRecover := t.flight.unfit && answer.Error.Class != message.Config; mayRecover {
+			t.flight.at = t.retryAt(t.flight.at, now, took, answer)
+		}
+		if unnamed := t.byProvider && t.report.Names == nil; unnamed && answer.OK && !a.closed {
+			a.learnNames(t)
+		}
 	case round != t.schedule.round:
 		return // stale: the ownership has changed
 	default:
@@ -163,6 +175,19 @@ func (a *Announcers) applyAnswer(t *task, round uint64, verb message.Verb, answe
 		a.Note(t.group, fmt.Sprintf("%s moved %s here in %s", title(t.by), t.instance, rounded(max(t.report.Took, t.unnoted))))
 		t.noted, t.unnoted = t.schedule.epoch, 0
 	}
+}
+
+// retryAt shortens the backoff after a failed request, which would end at planned.
+func (t *task) retryAt(planned, now, took time.Duration, answer message.Answer) time.Duration {
+	if answer.Error == nil || t.retry == 0 {
+		return planned
+	}
+	return min(planned, retryBy(now, took, t.retry, answer.Error))
+}
+
+// rereadAt is retryAt for a routine read, which a failure must not make more frequent.
+func (t *task) rereadAt(planned, now, took time.Duration, answer message.Answer) time.Duration {
+	return min(planned, max(t.retryAt(planned, now, took, answer), now-took+t.verify))
 }
 
 // warn applies the warning of an answer, which may be "". An owner's own requests take precedence.
@@ -213,11 +238,19 @@ func (t *task) answered(now time.Duration, verb message.Verb, answer message.Ans
 	if delivered := answer.OK && (answer.Here || verb == message.Ensure); delivered {
 		movedBefore := t.schedule.failed > 0 && t.report.Changed
 		t.turn = t.turn.delivered(now, answer.Changed || movedBefore, t.timeout)
+		if t.schedule.failed > 0 {
+			t.turn.slowMove = now - t.schedule.since
+		}
 	}
 	if answer.Changed && t.turn.apart {
 		t.unnoted = took.Seconds()
 	}
-	t.schedule = t.schedule.answered(now, answer, t.verify+rand.N(t.verify/10), t.timeout)
+	t.schedule = t.schedule.answered(now, answer, t.verify-rand.N(t.verify/10), t.timeout)
+	if t.schedule.failed > 0 {
+		t.schedule.at = t.retryAt(t.schedule.at, now, took, answer)
+	} else {
+		t.schedule.at = t.rereadAt(t.schedule.at, now, took, answer)
+	}
 	t.mayListen = t.mayListen && verb != message.Release
 	before := t.report.Error
 	t.report.Error, t.report.Class = "", ""
@@ -237,7 +270,7 @@ func (t *task) answered(now time.Duration, verb message.Verb, answer message.Ans
 	}
 	switch verb {
 	case message.Ensure:
-		t.report.Here, t.report.Holder = !answer.Pending, ""
+		t.report.Here, t.report.Holder, t.report.Unassigned = !answer.Pending, "", false
 		if t.report.Unready != "" {
 			t.flight.at = now // the cause of the failed preflight check is gone
 		}
@@ -246,8 +279,11 @@ func (t *task) answered(now time.Duration, verb message.Verb, answer message.Ans
 			log.Info("the network delivers the addresses here", "changed", answer.Changed, "took", took.Round(time.Millisecond))
 		}
 	case message.Observe:
-		if t.report.Here, t.report.Holder = answer.Here, answer.Holder; !answer.Here {
+		if t.see(answer); !answer.Here {
 			log.Warn("the network does not deliver the addresses here; moving them back", "holder", answer.Holder)
+		}
+		if mayBeStale := t.by.MovesByAPI() && now < t.turn.staleUntil; mayBeStale { // the status says "not verified"
+			t.report.Holder, t.report.Unassigned = "", false
 		}
 	case message.Release:
 		log.Info("the announcer released the addresses", "took", took.Round(time.Millisecond))

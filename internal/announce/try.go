@@ -2,15 +2,32 @@ package announce
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"net/netip"
+	"slices"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/config"
 )
 
+// A Trial is what the providers have told a machine that passes their preflight checks.
+type Trial struct {
+	Warnings []string `json:"warnings,omitempty"`
+	// Self has the providers' names for the machine, and Held the addresses that another machine has.
+	Self []string  `json:"self,omitempty"`
+	Held []Holding `json:"held,omitempty"`
+}
+
+// A Holding names the machine that has an address.
+type Holding struct {
+	Address netip.Addr `json:"address"`
+	Holder  string     `json:"holder"`
+}
+
 // TryClouds runs the preflight of each cloud announcer that a configuration gives to the instances, with drivers
-// of its own. It returns the first failure, or nil. Of c it needs only Node and Runner.
-func TryClouds(ctx context.Context, c Config, file *config.Config, instances []Instance) *message.Error {
+// of its own, and reads the holders. It ends at the first failure. Of c it needs only Node and Runner.
+func TryClouds(ctx context.Context, c Config, file *config.Config, instances []Instance) (found Trial, _ *message.Error) {
 	c.Log = slog.New(slog.DiscardHandler) // the caller prints the failure
 	a := &Announcers{Config: c}
 	defer a.running.Wait()
@@ -18,11 +35,33 @@ func TryClouds(ctx context.Context, c Config, file *config.Config, instances []I
 		if u.by.Kind != config.AnnounceCloud {
 			continue
 		}
-		t := &task{unit: u, kind: a.kindOf(file, u.by, u.instance)}
-		d := t.open()
-		answer := d.Ask(ctx, a.request(t, message.Preflight))
-		if d.Close(); answer.Error != nil {
-			return answer.Error
+		if failure := a.try(ctx, &task{unit: u, kind: a.kindOf(file, u.by, u.instance)}, &found); failure != nil {
+			return found, failure
+		}
+	}
+	return found, nil
+}
+
+func (a *Announcers) try(ctx context.Context, t *task, found *Trial) *message.Error {
+	d := t.open()
+	defer d.Close()
+	answer := d.Ask(ctx, a.request(t, message.Preflight))
+	if answer.Error != nil {
+		return answer.Error
+	}
+	if answer.Warning != "" && !slices.Contains(found.Warnings, answer.Warning) {
+		found.Warnings = append(found.Warnings, answer.Warning)
+	}
+	read := a.request(t, message.Observe)
+	for read.Addresses = range slices.Chunk(t.addresses, 1) { // an answer names only one holder
+		ip, seen := read.Addresses[0].Address, d.Ask(ctx, read)
+		if seen.Error != nil {
+			found.Warnings = append(found.Warnings, fmt.Sprintf("cannot tell whether another machine has %s: %v", ip, seen.Error))
+			break
+		}
+		found.Self = append(found.Self, seen.Self...)
+		if seen.Holder != "" && !slices.Contains(seen.Self, seen.Holder) {
+			found.Held = append(found.Held, Holding{ip, seen.Holder})
 		}
 	}
 	return nil

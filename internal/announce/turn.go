@@ -6,13 +6,25 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 )
 
-// This file has the rules Ask once and Look of "The cloud" in internal/pair/DESIGN.md. It is pure.
+// This file has the rules Ask once, Look and Vacancy of "The cloud" in internal/pair/DESIGN.md. It is pure.
 
 const (
 	// missesToLose is how many reads in a row must show the addresses elsewhere. A single one may be stale.
 	missesToLose = 2
 	// reachAgain is the longest pause of a node that needs the API in order to take over.
 	reachAgain = 5 * time.Second
+	// staleFor is how long after a move a provider's reads may still show the previous state.
+	staleFor = 15 * time.Second
+)
+
+// A place is where a read shows the addresses.
+type place int
+
+const (
+	placeHere place = iota
+	placePeer
+	placeStranger
+	placeNowhere
 )
 
 // A turn keeps two nodes that do not hear each other from moving the addresses back and forth.
@@ -22,6 +34,8 @@ type turn struct {
 	// since is when this node's ownership began. used means that it has got the addresses since.
 	since time.Duration
 	used  bool
+	// staleUntil is when reads must show this node's last move. slowMove is how long that took, if it needed retries.
+	staleUntil, slowMove time.Duration
 	look
 }
 
@@ -32,14 +46,19 @@ type look struct {
 	count int // since the result last changed
 	// reached means that the API has answered the last request.
 	reached, here bool
-	misses        int
+	// place is the result of the last reads, times their number, and first the time of the first.
+	place place
+	times int
+	first time.Duration
+	// vacant means that neither node has the addresses, or is getting them.
+	vacant bool
 }
 
 // follow applies whether the peer is missing. delivered means that the provider has confirmed this owner.
 func (t turn) follow(now time.Duration, apart, delivered bool, timeout time.Duration) turn {
 	if apart && !t.apart {
 		t.used = t.used || delivered && now-t.since >= timeout
-		t.look = look{asked: t.asked, here: delivered}
+		t.look, t.slowMove = look{asked: t.asked, here: delivered}, 0
 	}
 	t.apart = apart
 	return t
@@ -55,34 +74,53 @@ func (t turn) restart(now time.Duration, otherAddresses bool) turn {
 // a request of its peer may still take effect within the timeout.
 func (t turn) delivered(now time.Duration, moved bool, timeout time.Duration) turn {
 	t.used = t.used || moved || now-t.since >= timeout
+	if moved {
+		t.staleUntil, t.slowMove = now+staleFor, 0
+	}
 	t.look = look{asked: t.asked, at: now + firstPause, reached: true, here: true}
 	return t
 }
 
 // onlyLooks reports whether reads replace the schedule's requests.
-func (t turn) onlyLooks(owns bool) bool { return t.apart && (t.used || !owns) }
+func (t turn) onlyLooks(owns bool) bool { return t.apart && !(owns && t.mayAsk()) }
 
-// looked applies the answer to a read. The pauses grow to verify, which suits the provider's rate limit.
-func (t turn) looked(now time.Duration, a message.Answer, verify time.Duration) turn {
-	t.asked, t.reached = false, a.OK || a.Error.Class.Passing()
-	if a.OK {
-		if a.Here != t.here {
-			t.count = 0
-		}
-		if t.here, t.misses = a.Here, t.misses+1; a.Here {
-			t.misses = 0
-		}
+func (t turn) mayAsk() bool { return !t.used || t.vacant }
+
+// saw applies a successful read. The pauses grow to verify, which suits the provider's rate limit.
+// gap is how long the addresses may be nowhere during a move of the peer.
+func (t turn) saw(now time.Duration, p place, verify, gap time.Duration) turn {
+	t.asked, t.reached = false, true
+	if p != t.place {
+		t.place, t.times, t.first, t.count = p, 0, now, 0
 	}
 	t.count++
-	pause := doubled(firstPause, t.count, verify)
-	switch {
-	case a.OK:
-	case a.Error.Class == message.Retryable && !t.used:
-		pause = min(pause, reachAgain)
-	default:
-		pause = max(pause, pauseAfter(a.Error, 1))
+	t.at = now + doubled(firstPause, t.count, verify)
+	if mayBeStale := t.here && p != placeHere && now < t.staleUntil; mayBeStale {
+		t.at = min(t.at, t.staleUntil)
+		return t
 	}
-	t.at = now + pause
+	t.here, t.times = p == placeHere, t.times+1
+	peerMayBeMoving := p == placeNowhere && now < t.first+gap
+	t.vacant = t.times >= missesToLose && (p == placeStranger || p == placeNowhere) && !peerMayBeMoving
+	switch {
+	case t.times < missesToLose:
+		t.at = now + firstPause
+	case peerMayBeMoving:
+		t.at = min(t.at, t.first+gap)
+	}
+	return t
+}
+
+// unread applies a failed read.
+func (t turn) unread(now time.Duration, e *message.Error, verify time.Duration) turn {
+	t.asked, t.reached, t.vacant = false, e.Class.Passing(), false
+	t.count++
+	pause := doubled(firstPause, t.count, verify)
+	if e.Class == message.Retryable && !t.used {
+		t.at = now + min(pause, reachAgain)
+	} else {
+		t.at = now + max(pause, pauseAfter(e, 1))
+	}
 	return t
 }
 
@@ -90,9 +128,11 @@ func (t turn) looked(now time.Duration, a message.Answer, verify time.Duration) 
 type Sight struct {
 	// Here means that it delivers some of them to this node.
 	Here bool
-	// MayAsk means that the API answers, and that this node has not had its turn.
+	// MayAsk means that the API answers, and that this node has a turn.
 	MayAsk bool
-	// Lost means that this node has had its turn, and that all of them have gone elsewhere.
+	// Vacant means that neither node has them.
+	Vacant bool
+	// Lost means that this node has had its turn, and that all of them have gone to the peer.
 	Lost bool
 }
 
@@ -100,9 +140,10 @@ func (t turn) sight() Sight {
 	if !t.apart {
 		return Sight{}
 	}
-	return Sight{Here: t.here, MayAsk: t.reached && !t.used, Lost: t.used && t.misses >= missesToLose}
+	withPeer := t.place == placePeer && t.times >= missesToLose
+	return Sight{Here: t.here, MayAsk: t.reached && t.mayAsk(), Vacant: t.vacant, Lost: t.used && withPeer}
 }
 
 func (s Sight) and(o Sight) Sight {
-	return Sight{Here: s.Here || o.Here, MayAsk: s.MayAsk || o.MayAsk, Lost: s.Lost && o.Lost}
+	return Sight{Here: s.Here || o.Here, MayAsk: s.MayAsk || o.MayAsk, Vacant: s.Vacant && o.Vacant, Lost: s.Lost && o.Lost}
 }

@@ -309,6 +309,10 @@ type Announcer struct {
 	Wanted bool   `json:"wanted"`
 	Here   bool   `json:"here"`
 	Holder string `json:"holder,omitempty"`
+	// Unassigned is true if the provider has delivered the addresses to this owner, and now delivers them to no machine.
+	Unassigned bool `json:"unassigned,omitempty"`
+	// Names are the provider's names for the node's own machine.
+	Names []string `json:"names,omitempty"`
 	// Ensured is when the node last moved the addresses to itself, or confirmed that it had them.
 	// Took is how long that took. Changed is true if an address had to be moved.
 	Ensured time.Time `json:"ensured,omitzero"`

@@ -398,7 +398,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 			}
 		}
 		if !id.Witness {
-			if err := tryCloud(cmd.Context(), server.CloudTrial{Cloud: got.Cloud, File: c, Instances: got.Instances}, n.name, cmd.ErrOrStderr()); err != nil {
+			if _, err := tryCloud(cmd.Context(), server.CloudTrial{Cloud: got.Cloud, File: c, Instances: got.Instances}, n.name, cmd.ErrOrStderr()); err != nil {
 				return err
 			}
 		}

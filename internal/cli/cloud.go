@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/announce"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/machine"
@@ -18,12 +20,14 @@ import (
 )
 
 // tryCloud runs the provider's preflight for init and join. Without --cloud it asks nobody.
-func tryCloud(ctx context.Context, t server.CloudTrial, node string, talk io.Writer) error {
+func tryCloud(ctx context.Context, t server.CloudTrial, node string, talk io.Writer) (held []announce.Holding, _ error) {
 	if t.Cloud == "" {
-		return nil
+		return nil, nil
 	}
 	fmt.Fprintf(talk, "asking the provider whether %s may move the addresses ...\n", node)
-	return t.Run(ctx, node)
+	found, err := t.Run(ctx, node)
+	printLines(talk, "warning: ", found.Warnings) // before the daemon starts, because a move may end the operator's session
+	return found.Held, err
 }
 
 // refuseIgnoredARP keeps init from creating a cluster whose addresses no client could reach.
@@ -42,7 +46,10 @@ func (f *followFlags) tryNetwork(cmd *cobra.Command, file *config.Config, node s
 	err := refuseIgnoredARP(machine.OnPlatform(), file, instances)
 	if err == nil {
 		trial := server.CloudTrial{Cloud: f.settings.Cloud, File: file, Instances: instances}
-		err = waiting(talk, func() error { return tryCloud(cmd.Context(), trial, node, talk) })
+		err = waiting(talk, func() error {
+			held, err := tryCloud(cmd.Context(), trial, node, talk)
+			return cmp.Or(err, server.RefuseHeld(held, nil))
+		})
 	}
 	if err != nil && !force {
 		return nil, err
@@ -58,7 +65,7 @@ func (f *followFlags) tryNetwork(cmd *cobra.Command, file *config.Config, node s
 		fmt.Fprintf(talk, "asking the network whether any of %d addresses is in use ...\n", len(probes))
 	}
 	probed, err := server.ProbeAddresses(cmd.Context(), probes, force)
-	return slices.Concat(warnings, probed, settings.CloudWarnings(f.set, file, instances, state.Tiebreak{})), err
+	return slices.Concat(warnings, probed, server.HookWarnings(file, instances), settings.CloudWarnings(f.set, file, instances, state.Tiebreak{})), err
 }
 
 // printDelivery states the weaker guarantee of the addresses that every node has on lo.

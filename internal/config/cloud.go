@@ -22,7 +22,7 @@ type Cloud struct {
 	// providers that need minutes to move an address.
 	Timeout time.Duration
 	// VerifyInterval is how often the owner checks that the network still routes the addresses to
-	// it, 5 s to 1 h. Default 30 s, or longer where the provider's quota needs that.
+	// it, 5 s to 1 h. It is 0 unless the block has the keyword; see VerifyEvery.
 	VerifyInterval time.Duration
 	// Fencing is "" unless the block has the keyword.
 	Fencing Fencing
@@ -70,9 +70,15 @@ func (l *loader) cloud(n *syntax.Node) {
 }
 
 func (c *Cloud) completeTimes() {
+	c.Timeout = cmp.Or(c.Timeout, message.CloudDrivers[c.Settings.Driver].Timeout)
+}
+
+// VerifyEvery returns the verify_interval in force if that many instances use the provider. By default they share
+// one look every 10 s, which is a tenth of Hetzner's rate limit.
+func (c Cloud) VerifyEvery(instances int) time.Duration {
 	driver := message.CloudDrivers[c.Settings.Driver]
-	c.Timeout = cmp.Or(c.Timeout, driver.Timeout)
-	c.VerifyInterval = cmp.Or(c.VerifyInterval, driver.Verify, DefaultVerifyInterval)
+	shared := min(time.Duration(instances)*10*time.Second, cmp.Or(driver.SlowestVerify, DefaultVerifyInterval))
+	return cmp.Or(c.VerifyInterval, max(shared, driver.Pace))
 }
 
 func (c *Cloud) keywords() keywords {
@@ -88,7 +94,7 @@ func (c *Cloud) keywords() keywords {
 		number("max_moves", &s.MaxMoves, 1, 3600),
 		enum("fencing", &c.Fencing, FencingFast, FencingStrict, FencingProvider),
 		duration("timeout", &c.Timeout, "1s", "10m"),
-		duration("verify_interval", &c.VerifyInterval, "5s", "1h"),
+		duration("verify_interval", &c.VerifyInterval, "5s", "1h").shownIf(c.VerifyInterval > 0),
 	}
 }
 

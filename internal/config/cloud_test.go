@@ -40,9 +40,15 @@ func TestCloudWordsAndLimits(t *testing.T) {
 }
 
 func TestVerifyIntervalFitsTheQuota(t *testing.T) {
-	for driver, want := range map[string]time.Duration{"aws": 30 * time.Second, "hetzner": time.Minute, "hetzner_robot": 5 * time.Minute} {
-		if c, _ := loadCloud(driver); c.Clouds[0].VerifyInterval != want {
-			t.Errorf("%s: %v, want %v", driver, c.Clouds[0].VerifyInterval, want)
+	for driver, seconds := range map[string][3]float64{"aws": {10, 20, 30}, "hetzner": {10, 20, 60}, "hetzner_robot": {300, 300, 300}} {
+		c, _ := loadCloud(driver)
+		for i, instances := range []int{1, 2, 20} {
+			if got := c.Clouds[0].VerifyEvery(instances); got.Seconds() != seconds[i] {
+				t.Errorf("%s with %d instances: %v", driver, instances, got)
+			}
 		}
+	}
+	if got := (config.Cloud{VerifyInterval: 5 * time.Second}).VerifyEvery(20); got != 5*time.Second {
+		t.Errorf("the file's value became %v", got)
 	}
 }

@@ -160,3 +160,33 @@ func (in *Instance) AnnounceLine() Pos {
 	}
 	return Pos{}
 }
+
+// ByProviderUnasked returns the name of a provider that selects the machine for one of the instances by default,
+// without a fencing line, or "".
+func (c *Config) ByProviderUnasked(instances []state.Instance) string {
+	provider, _, _ := strings.Cut(c.cluster.cloud, " ")
+	if c.CloudOf(Announcer{Name: provider}).Fencing != "" || len(c.Delivered(instances, ByProvider)) == 0 {
+		return ""
+	}
+	return provider
+}
+
+// Translated returns the addresses for which no packet arrives, because the provider rewrites the destination.
+func (c *Config) Translated(instances []state.Instance) (out []netip.Addr) {
+	if c.OnlyARP() {
+		return nil
+	}
+	index := c.Index()
+	for _, in := range instances {
+		for _, a := range in.Addresses {
+			ip := a.Prefix.Addr()
+			arrives := func(by Announcer) bool {
+				return !(message.Address{Address: ip, Words: by.Words}).Translated(c.CloudOf(by).Settings.Driver)
+			}
+			if !slices.ContainsFunc(index.Announcers(in.Name, ip, a.Dev), arrives) {
+				out = append(out, ip)
+			}
+		}
+	}
+	return out
+}

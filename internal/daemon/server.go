@@ -20,6 +20,7 @@ func (d *Daemon) openServer() {
 		d.server = server.New(c)
 	} else {
 		c.Reports, c.Conflicts, c.Announcers, c.Tiebreaker = d.runners, d.conflicts, d.observers.Announcers, d.tiebreak
+		c.KeepAfterLeave = d.runners.KeepAfterLeave
 		if d.kernel.Guard != nil {
 			c.Guard, c.Platform = d.kernel.Guard, d.env.Machine.Platform()
 		}

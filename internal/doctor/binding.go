@@ -48,8 +48,9 @@ func (e *examination) bindingOf(listener string, service netip.AddrPort) {
 	six := service.Addr().Is6()
 	setting := sysctl.NonlocalBind(six)
 	// Only one node has the address, so a server that listens on two without the setting does not need it (IP_FREEBIND).
+	// That does not follow where both have a copy on lo.
 	unaided := slices.DeleteFunc(e.owners(), func(m numbered) bool {
-		return m.Facts.bindsNonlocal(six) || !slices.Contains(m.Facts.Services, service)
+		return m.Facts.OnLoopback || m.Facts.bindsNonlocal(six) || !slices.Contains(m.Facts.Services, service)
 	})
 	for _, m := range e.owners() {
 		value := "is 0"
@@ -60,8 +61,12 @@ func (e *examination) bindingOf(listener string, service netip.AddrPort) {
 			continue
 		}
 		f := Finding{Check: CheckSysctl, Node: m.Name, Result: Warn, Do: onThatNode + sysctl.Command(setting+"=1")}
-		f.Seen = fmt.Sprintf("%s %s, and a service on %s listens only on %s: without the setting, it can start only on the owner",
-			setting, value, listener, service)
+		starts := "on the owner"
+		if m.Facts.OnLoopback {
+			starts = "after raftvip, so it may fail at the next boot"
+		}
+		f.Seen = fmt.Sprintf("%s %s, and a service on %s listens only on %s: without the setting, it can start only %s",
+			setting, value, listener, service, starts)
 		if m.Name != listener {
 			f.Peer = listener
 		}

@@ -367,3 +367,13 @@ func TestServiceOnAVirtualAddressMustStartAtEveryBoot(t *testing.T) {
 		}
 	}
 }
+
+func TestCopyOnLoopbackDoesNotHideAMissingNonlocalBind(t *testing.T) {
+	m := cluster(2)
+	for i := range m {
+		m[i].Facts.Services, m[i].Facts.OnLoopback, m[i].Facts.NonlocalBind4 = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.100:80")}, true, false
+	}
+	if got := Examine("id1", m).Count(Warn); got != 2 {
+		t.Errorf("%d warnings, want one for each node", got)
+	}
+}

@@ -40,6 +40,8 @@ type Facts struct {
 	VRRP bool `json:"vrrp,omitempty"`
 	// Routed is set if ARP moves none of the addresses, so that the nodes need no common subnet.
 	Routed bool `json:"routed,omitempty"`
+	// OnLoopback is set if every node has a copy of some address on lo.
+	OnLoopback bool `json:"on_loopback,omitempty"`
 	// Services listen on a virtual address alone, not on all addresses.
 	Services []netip.AddrPort `json:"services,omitempty"`
 	// Lacking are the capabilities that raftvip uses and the process does not have.

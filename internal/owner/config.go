@@ -82,7 +82,8 @@ type Resolved struct {
 	// Unannounced holds, by address, why the network does not or would not deliver it here.
 	Unannounced map[netip.Addr]string
 	// Unreached means that some of those reasons are a silent gateway or a lost own address. A standby
-	// sees those end, so the node need not be avoided afterwards.
+	// sees those end, so the node need not be avoided afterwards. Each change thus forgets a failed takeover,
+	// which is why it is also set while only this node could serve in a cloud.
 	Unreached bool
 	// DeliveredLater means that a cloud provider moves the addresses after a takeover, whose gap is thus unknown.
 	DeliveredLater bool

@@ -183,8 +183,9 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 	switch {
 	case srv.Resolver == nil:
 	case srv.File.Config().Index().Delivery(in.Instance, in.Prefix.Addr(), in.Dev).ByAPI():
-		if err := srv.tryCloud(ctx, s.Settings.Cloud, []state.Instance{{Name: in.Instance, Addresses: []state.Address{address}}}); err != nil && !in.Force {
-			return api.Done{}, state.Refuse(state.CodeBadRequest, api.HintOf(err), "%s", err)
+		done.Warnings, err = srv.admitToCloud(ctx, s.Settings.Cloud, state.Instance{Name: in.Instance, Addresses: []state.Address{address}})
+		if err != nil && !in.Force {
+			return api.Done{}, err
 		}
 	default:
 		links := srv.Links.Current()

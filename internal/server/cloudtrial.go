@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/vip"
@@ -28,10 +29,10 @@ type CloudTrial struct {
 }
 
 // Run is for commands that run without a daemon. Its error has a hint.
-func (t CloudTrial) Run(ctx context.Context, node string) error {
+func (t CloudTrial) Run(ctx context.Context, node string) (announce.Trial, error) {
 	links, err := machineLinks()
 	if err != nil {
-		return err
+		return announce.Trial{}, err
 	}
 	runner := script.NewExecutor()
 	var serving sync.WaitGroup
@@ -42,30 +43,34 @@ func (t CloudTrial) Run(ctx context.Context, node string) error {
 	return t.run(ctx, announce.Config{Node: node, Runner: runner}, links)
 }
 
-func (t CloudTrial) run(ctx context.Context, drivers announce.Config, links []vip.Link) error {
+func (t CloudTrial) run(ctx context.Context, drivers announce.Config, links []vip.Link) (found announce.Trial, _ error) {
 	provider, _, _ := strings.Cut(t.Cloud, " ")
 	file, page := t.File.Under(state.Settings{Cloud: t.Cloud}), "docs/cloud/"+strings.TrimSuffix(provider, "_robot")+".md"
 	if _, err := script.LookupBundled(announce.CloudProgram); err != nil && drivers.OpenCloud == nil {
-		return api.WithHint(err, "install the package "+announce.CloudProgram)
+		return found, api.WithHint(err, "install the package "+announce.CloudProgram)
 	}
 	if path := file.CloudOf(config.Announcer{Name: provider}).Settings.Credentials; path != "" {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			return api.WithHint(fmt.Errorf("%s needs %s in %s", provider, credentialsOf(provider), path),
+			return found, api.WithHint(fmt.Errorf("%s needs %s in %s", provider, credentialsOf(provider), path),
 				fmt.Sprintf("paste it into this command, and end with Ctrl-D (%s): install -D -m 600 /dev/stdin %s", page, path))
 		}
 	}
-	failure := announce.TryClouds(ctx, drivers, file, announcedOn(links, file, t.Instances))
-	if failure == nil {
-		return nil
+	instances, err := announcedOn(links, file, t.Instances)
+	if err != nil {
+		return found, api.WithHint(err, "leave the interface out, or name one that this command lists: ip -brief address")
 	}
-	hint := "let this machine reach the provider's API and metadata service"
+	found, failure := announce.TryClouds(ctx, drivers, file, instances)
+	if failure == nil {
+		return found, nil
+	}
+	hint := "let this machine reach the provider's API and metadata service; a proxy needs HTTPS_PROXY in /etc/default/raftvip, and in the environment of init and join"
 	switch failure.Class {
 	case message.Auth:
 		hint = "give this machine's role or token the permissions that it needs"
 	case message.Config:
 		hint = "correct that" + otherWays(provider)
 	}
-	return api.WithHint(fmt.Errorf("cannot move the addresses through %s: %w", provider, failure), hint+"; see "+page)
+	return found, api.WithHint(fmt.Errorf("cannot move the addresses through %s: %w", provider, failure), hint+"; see "+page)
 }
 
 func credentialsOf(provider string) string {
@@ -93,23 +98,52 @@ func otherWays(provider string) string {
 }
 
 // announcedOn returns the instances as a daemon with these interfaces would pass them to its announcers.
-func announcedOn(links []vip.Link, file *config.Config, instances []state.Instance) (out []announce.Instance) {
+func announcedOn(links []vip.Link, file *config.Config, instances []state.Instance) (out []announce.Instance, _ error) {
 	for one := range slices.Chunk(instances, 1) {
 		in := announce.Instance{Name: one[0].Name, Group: one[0].Group}
 		for _, p := range placement.Resolve(one, file, links, nil) {
+			if p.Err != nil {
+				return nil, fmt.Errorf("%s: %w", p.Address.Prefix.Addr(), p.Err)
+			}
 			in.Addresses = append(in.Addresses, announce.Address{Prefix: p.Address.Prefix, Dev: p.Given, Link: p.Link})
 		}
 		out = append(out, in)
 	}
-	return out
+	return out, nil
 }
 
 // tryCloud runs a CloudTrial in the daemon.
-func (srv *Server) tryCloud(ctx context.Context, cloud string, instances []state.Instance) error {
+func (srv *Server) tryCloud(ctx context.Context, cloud string, instances []state.Instance) (announce.Trial, error) {
 	if cloud == "" {
-		return nil
+		return announce.Trial{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, trialWithin*2/3) // the answer must still reach the caller
 	defer cancel()
 	return CloudTrial{cloud, srv.File.Config(), instances}.run(ctx, srv.Announcers.Config, srv.Links.Current())
+}
+
+// RefuseHeld refuses to take an address from a machine that has none of the members' names.
+func RefuseHeld(held []announce.Holding, members []string) error {
+	for _, h := range held {
+		if !slices.Contains(members, h.Holder) {
+			return state.Refuse(state.CodeAddressInUse, "choose a free address; to take this one from that machine, repeat with --force",
+				"%s is in use: the provider delivers it to %s", h.Address, display.Clean(h.Holder))
+		}
+	}
+	return nil
+}
+
+// admitToCloud tests a new address of a running cluster.
+func (srv *Server) admitToCloud(ctx context.Context, cloud string, in state.Instance) (warnings []string, _ error) {
+	found, err := srv.tryCloud(ctx, cloud, []state.Instance{in})
+	if err != nil {
+		return nil, state.Refuse(state.CodeBadRequest, api.HintOf(err), "%s", err)
+	}
+	var members []string
+	for _, h := range srv.Reports.Seen() {
+		for _, a := range h.Announcers {
+			members = append(members, a.Names...)
+		}
+	}
+	return found.Warnings, RefuseHeld(found.Held, members)
 }

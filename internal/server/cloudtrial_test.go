@@ -15,7 +15,7 @@ func TestCloudTrialNamesAMissingToken(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "token")
 	file := &config.Config{Clouds: []*config.Cloud{{Settings: message.Cloud{Name: "hetzner", Credentials: path}}}}
 	noDriver := announce.Config{OpenCloud: func(message.Cloud) announce.Driver { return nil }}
-	err := CloudTrial{Cloud: "hetzner", File: file}.run(t.Context(), noDriver, nil)
+	_, err := CloudTrial{Cloud: "hetzner", File: file}.run(t.Context(), noDriver, nil)
 	if err == nil || !strings.Contains(err.Error(), "needs an API token") || !strings.HasSuffix(api.HintOf(err), "-m 600 /dev/stdin "+path) {
 		t.Errorf("%v; hint %q", err, api.HintOf(err))
 	}

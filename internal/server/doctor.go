@@ -16,6 +16,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
@@ -202,9 +203,10 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 		f.FsyncError = display.Clean(fault)
 	}
 	f.Routed = len(onlyByARP(srv.File.Config(), srv.Node.Known().Instances)) == 0 && !srv.File.Config().OnlyARP()
+	f.OnLoopback = len(srv.File.Config().Delivered(srv.Node.Known().Instances, config.ByProvider)) > 0
 	addOwnProblems(&f, srv.StatusHere())
 	if err == nil && srv.Resolver != nil {
-		probed := slices.Concat(srv.guestProblems(), srv.fencingAdvice(), srv.localRouteProblems(), srv.drainProblems(ctx), srv.serviceCaveats(ctx), srv.clientLinkProblems(ctx))
+		probed := slices.Concat(srv.guestProblems(), srv.fencingAdvice(), srv.cloudAdvice(f.Services), srv.localRouteProblems(), srv.drainProblems(ctx), srv.serviceCaveats(ctx), srv.clientLinkProblems(ctx))
 		f.Problems = append(f.Problems, probed[:min(len(probed), maxProblems)]...)
 	}
 	f.Problems, f.Identities = printable(f.Problems), printable(f.Identities)

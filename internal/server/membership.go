@@ -426,6 +426,7 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 		}
 	}
 	srv.Connections.Finish(ctx) // the new owner listens only to members
+	arriving := srv.awaitDeliveryElsewhere(ctx)
 	api.Progress(ctx, "asking the leader to remove %s", self.Name)
 	done, err := askToLeave(ctx, self.Name, srv.outlookWithout(self.NodeID, srv.votersWithout(self.NodeID)), func() (api.Done, error) {
 		return askLeader(ctx, srv, api.PathRemove, api.NodeRequest{Node: self.NodeID, Force: in.Force}, srv.nodeRemove)
@@ -435,6 +436,7 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 		return done, err
 	}
 	srv.Log.Info("left the cluster")
+	done.Message += srv.keepAfterLeave(arriving)
 	time.AfterFunc(50*time.Millisecond, srv.Daemon.Leave)
 	return done, nil
 }

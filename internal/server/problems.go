@@ -55,6 +55,7 @@ func (srv *Server) judge(st *api.Status) {
 		findFailoverRisks(&found, s, srv.Node.Reports())
 		findPendingGroupMoves(&found, s)
 		srv.findUndelivered(&found, s)
+		srv.findCloudListeners(&found, s)
 	}
 	verdict.Judge(st, time.Now(), found)
 }

@@ -95,6 +95,8 @@ type Config struct {
 	Observers Observers
 	// Announcers holds this node's announcers other than ARP. It may be nil.
 	Announcers *announce.Announcers
+	// KeepAfterLeave is that of grouprunner.Set. It is set wherever Announcers is.
+	KeepAfterLeave func([]netip.Addr)
 	// Connections, Services and Knocker are nil on a witness.
 	Connections *connections.Service
 	Services    *service.Tracker

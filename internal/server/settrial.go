@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/announce"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
@@ -32,6 +33,8 @@ type trial struct {
 	// Cloud says why the provider's preflight fails, and CloudFix what to do.
 	Cloud    string `json:"cloud,omitempty"`
 	CloudFix string `json:"cloud_fix,omitempty"`
+	// Provider is what a preflight that passes has found.
+	Provider announce.Trial `json:"provider,omitzero"`
 	// Conflicts and KeepsTimeout are about the node's file.
 	Conflicts    []string `json:"conflicts,omitempty"`
 	KeepsTimeout bool     `json:"keeps_timeout,omitempty"`
@@ -70,7 +73,7 @@ func (srv *Server) tryHere(ctx context.Context, c state.SetCommand) (t trial, _ 
 	if err := srv.tryPage(now.Page().Is, next.Page().Is); err != nil {
 		t.Page = err.Error()
 	}
-	if err := srv.tryCloud(ctx, asked.Cloud, srv.Node.Known().Instances); err != nil {
+	if t.Provider, err = srv.tryCloud(ctx, asked.Cloud, srv.Node.Known().Instances); err != nil {
 		t.Cloud, t.CloudFix = err.Error(), api.HintOf(err)
 	}
 	return t, nil
@@ -101,6 +104,9 @@ func (t trial) warnings() (out []string) {
 	add("%s does not own while the URL of --require fails there (%s)", t.Require)
 	add("%s cannot serve the status page: %s", t.Page)
 	add("%s: %s", t.Cloud)
+	for _, text := range t.Provider.Warnings {
+		add("%s: %s", text)
+	}
 	for _, text := range t.Conflicts {
 		out = append(out, display.Clean(text))
 	}
@@ -124,7 +130,18 @@ func refuseUntenable(c state.SetCommand, trials []trial) error {
 			return state.Refuse(state.CodeAddressInUse, hint, "%s cannot serve the status page: %s", t.node.Name, display.Clean(t.Page))
 		}
 	}
-	return nil
+	return refuseStrangers(trials)
+}
+
+func refuseStrangers(trials []trial) error {
+	var all announce.Trial
+	for _, t := range trials {
+		if len(t.Provider.Self) == 0 {
+			return nil // the holder may be this node, which is absent or runs an older version
+		}
+		all.Self, all.Held = append(all.Self, t.Provider.Self...), append(all.Held, t.Provider.Held...)
+	}
+	return RefuseHeld(all.Held, all.Self)
 }
 
 // failsEverywhere returns each node's failure, or "" if a node that may own has none.

@@ -19,8 +19,10 @@ type CloudDriver struct {
 	Keyed bool
 	// Timeout is the default timeout of a request.
 	Timeout time.Duration
-	// Verify is the default verify_interval where the provider's quota needs a longer one, else 0.
-	Verify time.Duration
+	// Pace is the shortest default interval between routine requests, where the provider's quota is very small.
+	Pace time.Duration
+	// SlowestVerify is the longest default verify_interval, or 0 for 30 s.
+	SlowestVerify time.Duration
 	// Ways lists the provider's methods of moving an address.
 	Ways []Way
 }
@@ -77,8 +79,8 @@ var CloudDrivers = map[string]CloudDriver{
 	"azure":         {Uses: []string{"project", "credentials", "profile", "metadata"}, Timeout: slow, Ways: []Way{{"nic_ip", "[public [GROUP/]NAME]", 0, 0}, {"route", "[GROUP/]TABLE [destination PREFIX]", 1, 1}}},
 	"digitalocean":  {Uses: []string{"credentials", "metadata"}, Keyed: true, Timeout: quick, Ways: []Way{{"reserved_ip", "", 0, 0}}},
 	"gcp":           {Uses: []string{"project", "credentials", "metadata"}, Timeout: slow, Ways: []Way{{"alias_ip", "[RANGE]", 0, 1}, {"route", "NETWORK [tag TAG] [destination PREFIX]", 1, 1}}},
-	"hetzner":       {Uses: []string{"credentials", "metadata"}, Keyed: true, Timeout: quick, Verify: time.Minute, Ways: []Way{{"floating_ip", "[NAME]", 0, 1}, {"alias_ip", "", 0, 0}}},
-	"hetzner_robot": {Uses: []string{"credentials"}, Keyed: true, Timeout: slow, Verify: 5 * time.Minute, Ways: []Way{{"failover_ip", "", 0, 0}}},
+	"hetzner":       {Uses: []string{"credentials", "metadata"}, Keyed: true, Timeout: quick, SlowestVerify: time.Minute, Ways: []Way{{"floating_ip", "[NAME]", 0, 1}, {"alias_ip", "", 0, 0}}},
+	"hetzner_robot": {Uses: []string{"credentials"}, Keyed: true, Timeout: slow, Pace: 5 * time.Minute, Ways: []Way{{"failover_ip", "", 0, 0}}},
 	"oci":           {Uses: []string{"region", "credentials", "profile", "metadata", "fencing"}, Timeout: quick, Ways: []Way{{"private_ip", "", 0, 0}}},
 	"openstack":     {Uses: []string{"region", "credentials", "profile", "metadata", "fencing"}, Keyed: true, Timeout: quick, Ways: []Way{{"floating_ip", "", 0, 0}, {"allowed_address_pair", "", 0, 0}}},
 }
@@ -87,6 +89,24 @@ var CloudDrivers = map[string]CloudDriver{
 func Lags(driver, way string) bool {
 	movesNAT := way == "elastic_ip" || driver == "openstack" && way == "floating_ip"
 	return way == "route" || movesNAT
+}
+
+// way returns the word of a cloud address's Way, or "".
+func (a Address) way() string {
+	if len(a.Words) == 0 {
+		return ""
+	}
+	return a.Words[0]
+}
+
+// RemovedFirst reports whether no machine has the address for a part of each move.
+func (a Address) RemovedFirst() bool {
+	return a.way() == "alias_ip" || a.way() == "nic_ip" || a.Address.Is6() && (a.way() == "private_ip" || a.way() == "reserved_ip")
+}
+
+// Translated reports whether the provider rewrites the destination of packets, so that none arrives for the address itself.
+func (a Address) Translated(driver string) bool {
+	return a.way() == "elastic_ip" || a.way() == "reserved_ip" && a.Address.Is4() || a.way() == "floating_ip" && driver == "openstack"
 }
 
 // UsualWay returns the word of the Way in which a driver moves an address if the operator names none.

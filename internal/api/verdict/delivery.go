@@ -14,6 +14,10 @@ func pendingMoves(j *judge) {
 				continue
 			}
 			groups := j.groups(func(g api.Group) bool { return includes(g, a.Instance) })
+			if a.Unassigned {
+				j.Add(deliveredElsewhere, n.Name, "%s delivers %s to no machine, although %s is the owner", a.Announcer, firstOf(a), n.Name).Groups = groups
+				continue
+			}
 			kind, meanwhile := moveUnfinished, "clients are not served until it has"
 			switch holder := j.member(a.Confirmed.Node); {
 			case a.Settling:
@@ -39,4 +43,12 @@ func firstOf(a api.Announcer) string {
 		return a.Addresses[0].String()
 	}
 	return "the addresses of " + a.Instance
+}
+
+// DeliveryOutage reports whether a problem says that the network has taken the addresses from their owner.
+func DeliveryOutage(p api.Problem) bool { return p.Code == deliveredElsewhere.code }
+
+// Misdelivers reports whether an announcer shows such a problem.
+func Misdelivers(a api.Announcer) bool {
+	return a.Wanted && !a.Here && (a.Holder != "" || a.Unassigned)
 }

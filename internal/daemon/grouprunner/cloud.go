@@ -18,13 +18,41 @@ func (s *Set) RoleInCloud(group string) cloud.Role {
 	role, sight := pairOwner{t, s.Inputs}.Role(), s.Announcers.Sight(group)
 	return cloud.Role{
 		Empty: len(t.State().VirtualAddresses()) == 0, Owning: role.Owning, Fit: role.Fit,
-		Useless: s.Useless(group), Here: sight.Here, MayAsk: sight.MayAsk, Lost: sight.Lost,
+		Useless: s.Useless(group), Worse: s.failsCheckAlone(group),
+		Here: sight.Here, MayAsk: sight.MayAsk, Vacant: sight.Vacant, Lost: sight.Lost,
 	}
 }
 
 // Useless reports whether this node could serve no client of a group.
-func (s *Set) Useless(group string) bool {
-	return health.Seen{NodeReport: s.own.last(), Known: true}.In(group).Useless()
+func (s *Set) Useless(group string) bool { return s.ownIn(group).Useless() }
+
+func (s *Set) ownIn(group string) health.Seen {
+	return health.Seen{NodeReport: s.own.last(), Known: true}.In(group)
+}
+
+// peersIn returns the last reports of the other nodes that can own.
+func (s *Set) peersIn(group string) (peers []health.Seen) {
+	reports := s.Seen()
+	for id, n := range s.Node.Known().Nodes {
+		if id != s.Node.Self().NodeID && !n.Witness {
+			peers = append(peers, reports[id].In(group))
+		}
+	}
+	return peers
+}
+
+func servesFully(h health.Seen) bool { return api.GroupNode{Services: h.Services}.Serves() }
+
+// failsCheckAlone is cloud.Role.Worse. A check that waits for notify_master says nothing about a standby.
+func (s *Set) failsCheckAlone(group string) bool {
+	return s.Services.CheckFails() && !s.ownIn(group).Duties.MasterHook && slices.ContainsFunc(s.peersIn(group), servesFully)
+}
+
+// Indispensable implements announce.Config.Indispensable. Behind a guard, a peer's partial service is better than none.
+func (s *Set) Indispensable(group string, guarded bool) bool {
+	couldServe := func(h health.Seen) bool { return servesFully(h) || h.Duties.MasterHook || guarded && !h.Useless() }
+	peers := s.peersIn(group)
+	return len(peers) > 0 && servesFully(s.ownIn(group)) && !slices.ContainsFunc(peers, couldServe)
 }
 
 // PeerAnnouncers returns the announcers of the other nodes that can own, by node name.

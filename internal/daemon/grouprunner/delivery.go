@@ -16,6 +16,9 @@ import (
 // loopbackPoll is how soon an address returns to lo after another program has removed it.
 const loopbackPoll = time.Second
 
+// removedPoll is how often a removed node asks the provider, and how long the network then gets to follow its API.
+const removedPoll = 10 * time.Second
+
 // adoptSettings gives the file the cluster's settings, and returns their state. While a restarted node replays
 // its log, that is the state at the end of the log: an older one could add or remove an address on lo.
 func (s *Set) adoptSettings() *state.State {
@@ -39,7 +42,16 @@ func (s *Set) FollowDelivery(ctx context.Context, dataDir string) {
 		poll      <-chan time.Time
 		failed    bool
 	)
+	defer func() {
+		if kept := s.keptAfterLeave.Load(); kept != nil {
+			s.trimLoopback(dataDir, *kept)
+		}
+	}()
 	for {
+		if s.Node.Removed() && s.adoptSettings().Founded() && !s.file.Config().OnlyARP() {
+			s.retireLoopback(ctx, dataDir)
+			return
+		}
 		known, now := s.adoptSettings(), s.file.Config()
 		if changed := now != file || !placement.Same(known.Instances, instances); changed && known.Founded() {
 			file, instances, poll = now, known.Instances, nil
@@ -63,6 +75,30 @@ func (s *Set) FollowDelivery(ctx context.Context, dataDir string) {
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// retireLoopback removes a former member's copies as the provider stops delivering to it, until ctx ends.
+// They would cut the machine's programs off from the addresses.
+func (s *Set) retireLoopback(ctx context.Context, dataDir string) {
+	for {
+		arriving := s.Announcers.Arriving(ctx)
+		if wait.Sleep(ctx, removedPoll) != nil {
+			return
+		}
+		if s.trimLoopback(dataDir, arriving); len(arriving) == 0 {
+			<-ctx.Done()
+			return
+		}
+	}
+}
+
+// KeepAfterLeave names the only copies on lo that outlive this daemon, whose node has left the cluster.
+func (s *Set) KeepAfterLeave(arriving []netip.Addr) { s.keptAfterLeave.Store(&arriving) }
+
+func (s *Set) trimLoopback(dataDir string, kept []netip.Addr) {
+	if _, _, err := loopback.Set(s.kernel.Host, dataDir, kept); err != nil {
+		s.log.Error("cannot change a route, rule or address in the kernel", "item", "addresses on lo", "reason", err)
 	}
 }
 

@@ -23,6 +23,7 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Resolved) {
 	}
 	unannounced := s.Announcers.Obstacles()
 	p.Unannounced, p.DeliveredLater = unannounced.Addresses, s.movesByAPI(list.Instances)
+	p.Unreached = p.DeliveredLater && s.Indispensable(t.ID, false)
 	if why := s.unreached.Load(); why != nil && len(*why) > 0 {
 		p.Unannounced, p.Unreached = maps.Clone(*why), true
 		maps.Copy(p.Unannounced, unannounced.Addresses)

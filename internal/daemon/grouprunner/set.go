@@ -84,6 +84,8 @@ type Set struct {
 	logged *state.State
 	// notOnLoopback has the addresses that FollowDelivery cannot add, with the reasons.
 	notOnLoopback atomic.Pointer[map[netip.Addr]string]
+	// keptAfterLeave is the argument of KeepAfterLeave.
+	keptAfterLeave atomic.Pointer[[]netip.Addr]
 	// undrained is the argument of IgnoreDrain.
 	undrained atomic.Bool
 	Parts

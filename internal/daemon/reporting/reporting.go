@@ -96,7 +96,7 @@ func New(c Config) *Observers {
 		o.Announcers = announce.New(announce.Config{
 			Log: c.Log, Node: c.Node.Self().Name, File: c.File, Instances: o.announced, Lease: c.Runners.Lease, Runner: o.runner, Sockets: c.Runners,
 			Note: c.Runners.Note, Snapshots: c.Snapshots, Changed: c.Inputs,
-			Peers: c.Runners.PeerAnnouncers, Useless: c.Runners.Useless, Apart: c.Apart, OpenCloud: c.OpenCloud,
+			Peers: c.Runners.PeerAnnouncers, Useless: c.Runners.Useless, Indispensable: c.Runners.Indispensable, Apart: c.Apart, OpenCloud: c.OpenCloud,
 		})
 	}
 	return o

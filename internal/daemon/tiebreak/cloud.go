@@ -145,6 +145,8 @@ func (s *Service) cloudHindrance() (why string, lost bool) {
 		role := s.cfg.Owners.RoleInCloud(id)
 		if lost = lost || role.Lost; role.Useless && !role.Empty {
 			why = "its services are down"
+		} else if role.Worse && !role.Empty {
+			why = "its check fails, and its peer may still serve"
 		}
 	}
 	return why, lost

@@ -107,6 +107,9 @@ func (c *Cloud) Configure(ctx context.Context, h *netlab.Host) error {
 	return err
 }
 
+// strangerName is a machine on AWS that is no node.
+const strangerName = "stranger"
+
 func (c *Cloud) makeFake() {
 	switch c.Provider {
 	case "hetzner":
@@ -114,15 +117,16 @@ func (c *Cloud) makeFake() {
 		if !c.VIP.IsPrivate() {
 			floating = []string{c.VIP.String()}
 		}
-		c.Fake, c.ids = cloudfake.NewHetzner(floating), []string{"1", "2"}
+		c.Fake, c.ids = cloudfake.NewHetzner(floating).Unassigned(), []string{"1", "2"}
 	case "openstack":
-		c.Fake, c.ids, c.lag = cloudfake.NewOpenStack([]string{c.VIP.String()}), []string{"a", "b"}, c.Delay
+		c.Fake, c.ids, c.lag = cloudfake.NewOpenStack([]string{c.VIP.String()}).Unassigned(), []string{"a", "b"}, c.Delay
 	default:
 		var machines []cloudfake.Machine
 		for _, h := range c.nodes {
 			c.ids = append(c.ids, h.Name())
 			machines = append(machines, cloudfake.Machine{Name: h.Name(), MAC: h.MAC(netlab.Front).String(), Address: h.Addr4(netlab.Front)})
 		}
+		machines = append(machines, cloudfake.Machine{Name: strangerName, MAC: c.Router.MAC(netlab.Front).String(), Address: c.Router.Addr4(netlab.Front)})
 		// The metadata must not confirm a move before deliver has made it.
 		c.Fake, c.lag = cloudfake.NewAWS(netip.PrefixFrom(machines[0].Address, 24).Masked(), machines...), c.Delay-4*deliverEvery
 	}

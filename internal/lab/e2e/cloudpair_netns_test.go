@@ -28,6 +28,9 @@ func startCloud(t *testing.T, lab *netlab.Lab, o CloudOptions) *Cloud {
 	return c
 }
 
+// give does what a person does in the console of AWS. The machine "" unassigns the address.
+func (c *Cloud) give(machine string) { c.Fake.(*cloudfake.AWS).Reassign(machine, c.VIP) }
+
 // gapDuring returns the longest time in which a client got no answer.
 func (c *Cloud) gapDuring(t *testing.T, what string, event func()) time.Duration {
 	t.Helper()
@@ -157,14 +160,21 @@ func TestInitAndJoinTestTheCloudFirst(t *testing.T) {
 	p.Fake.Set(forbidden)
 	fails(t, p.a, 1, []string{"ec2:AssignPrivateIpAddresses", "docs/cloud/aws.md"}, append(initArgs, vip4.String())...)
 	p.Fake.Set(cloudfake.Faults{})
+	fails(t, p.a, 1, []string{"eth7", "leave the interface out"}, append(initArgs, "192.0.2.10@eth7")...)
+	p.give(strangerName)
+	fails(t, p.a, 1, []string{"eni-" + strangerName, "--force"}, append(initArgs, vip4.String())...)
+	p.give("")
 	ticket := get[Ticket](t)(TicketFrom(run(t, p.a, append(initArgs, vip4.String())...)))
 	must(t, p.a.Start())
 	p.reaches(t, p.a.Host)
 	p.Fake.Set(forbidden)
 	joinArgs := []string{"join", ticket.Host, "--name", "n2", "--token", ticket.Token}
 	fails(t, p.b, 1, []string{"ec2:AssignPrivateIpAddresses"}, joinArgs...)
-	p.Fake.Set(cloudfake.Faults{})
-	run(t, p.b, joinArgs...) // the refusal has not used the token up
+	p.Fake.Set(cloudfake.Faults{Forbid: "DescribeInstanceTypes"})
+	// The refusal has not used the token up.
+	if r := get[Result](t)(p.b.Run(t.Context(), joinArgs...)); r.Code != 0 || !strings.Contains(r.Stderr, "DescribeInstanceTypes") {
+		t.Errorf("join must succeed, and print the provider's warning: %v", r)
+	}
 }
 
 func TestPlainPairInAnUnknownCloudIsNotHealthy(t *testing.T) {

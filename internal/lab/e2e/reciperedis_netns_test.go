@@ -20,11 +20,13 @@ func TestRecipeRedis(t *testing.T) {
 		client:     func(s *site) appClient { return &redisClient{host: s.lab.Client(0)} },
 		keepalived: (preferredInstance + "nopreempt\n").forKeepalived,
 		events:     func(common []recipeEvent) []recipeEvent { return append(common, replacementEvent()) },
-		redundant: func(s *site) error {
-			_, err := s.pair[1].Must(s.ctx, "for h in lb1 lb2; do redis-admin -h $h info replication; done | grep master_link_status:up")
-			return err
-		},
+		redundant:  redisReplicates,
 	})
+}
+
+func redisReplicates(s *site) error {
+	_, err := s.pair[1].Must(s.ctx, "for h in lb1 lb2; do redis-admin -h $h info replication; done | grep master_link_status:up")
+	return err
 }
 
 // instanceLines say in a vrrp_instance what a page gives to init. keepalived needs them.

@@ -132,6 +132,15 @@ func Failure(err error) string {
 	return fmt.Sprintf("%.200s", err)
 }
 
+// CheckFails reports whether the cluster's check has failed, even if only its last request has.
+func (t *Tracker) CheckFails() bool {
+	if t == nil {
+		return false
+	}
+	s := t.checked.stateOf(t.Cluster.Known().Settings.Check)
+	return s.State == api.ServiceDown || !s.doubted.IsZero()
+}
+
 // Required returns the result of the cluster's required URL, if it has one.
 func (t *Tracker) Required() (_ check.Term, has bool) {
 	if t == nil {

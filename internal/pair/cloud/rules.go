@@ -12,8 +12,10 @@ import (
 type Role struct {
 	// Empty means that the group has no addresses. Useless means that all of its services are down on this node.
 	Empty, Owning, Fit, Useless bool
-	// Here, MayAsk and Lost are those of announce.Sight.
-	Here, MayAsk, Lost bool
+	// Worse means that the operator's check fails on this node, and passed on the peer when that last reported.
+	Worse bool
+	// Here, MayAsk, Vacant and Lost are those of announce.Sight.
+	Here, MayAsk, Vacant, Lost bool
 }
 
 // Apart reports whether a group has neither its peer's heartbeats nor a lease that the peer supports.
@@ -35,8 +37,9 @@ func decide(v pair.View, r Role, watched time.Duration) action {
 		leased   = v.Backed || v.OnLAN
 		peerHas  = r.Lost || v.Contested
 		peerGone = v.Silence >= v.Promise && watched >= v.Pace
+		helps    = !r.Useless && (!r.Worse || r.Vacant)
 		// A leader without a lease steps down, so even a group without addresses needs one.
-		wants = r.Here || r.MayAsk && !r.Useless || r.Empty && v.Leading
+		wants = r.Here || r.MayAsk && helps || r.Empty && v.Leading
 	)
 	switch {
 	case peerHas && v.OnLAN:

@@ -92,7 +92,7 @@ func (r *recorder) observe(reports map[string]health.Seen) {
 	}
 	for _, p := range r.Problems() {
 		for _, group := range p.Groups {
-			if _, noted := r.failing[group]; noted || !verdict.ServiceOutage(p) {
+			if _, noted := r.failing[group]; noted || !verdict.ServiceOutage(p) && !verdict.DeliveryOutage(p) {
 				continue
 			}
 			from, lasts := before[group]
@@ -109,11 +109,12 @@ func (r *recorder) observe(reports map[string]health.Seen) {
 	}
 }
 
-// anyTrouble reports whether a service is down or a port closed. It costs far less than the status.
+// anyTrouble reports whether a service is down, an address elsewhere or a port closed. It costs far less than the status.
 func anyTrouble(reports map[string]health.Seen) bool {
 	for _, h := range reports {
 		down := slices.ContainsFunc(h.All(), func(g health.GroupReport) bool { return !(api.GroupNode{Services: g.Services}).Serves() })
-		if down || slices.ContainsFunc(h.Knocks, func(k health.Knock) bool { return k.State == api.PortClosed }) {
+		misdelivered := slices.ContainsFunc(h.Announcers, verdict.Misdelivers)
+		if down || misdelivered || slices.ContainsFunc(h.Knocks, func(k health.Knock) bool { return k.State == api.PortClosed }) {
 			return true
 		}
 	}

@@ -3,6 +3,7 @@ package daemontest
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce"
@@ -17,11 +18,22 @@ const CloudDelay = 5 * time.Second
 type Cloud struct {
 	w *World
 	// The fields below are guarded by w.mu.
+	holders map[netip.Addr][]assignment // oldest first
 	// next has the target of each address's last request.
-	holders, next   map[netip.Addr]*Machine
+	next            map[netip.Addr]*Machine
+	delay           time.Duration
 	fault           CloudFault
 	moves, requests int
 }
+
+// An assignment gives an address to a machine, or with "" to none.
+type assignment struct {
+	to string
+	at time.Time
+}
+
+// cloudLag is the age of what reads show under CloudLags.
+const cloudLag = 8 * time.Second
 
 // A CloudFault is what the API does wrong.
 type CloudFault int
@@ -31,7 +43,10 @@ const (
 	CloudWorks CloudFault = iota
 	CloudFails
 	CloudHangs
-	CloudDenies
+	CloudDenies // as with a revoked token
+	CloudThrottles
+	CloudAborts // a move fails after it was accepted
+	CloudLags   // reads are stale
 )
 
 // Set breaks or repairs the API.
@@ -45,7 +60,39 @@ func (c *Cloud) Set(f CloudFault) {
 func (c *Cloud) Holder(addr netip.Addr) *Machine {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
-	return c.holders[addr]
+	for _, m := range c.w.Machines {
+		if m.Name == c.holderBefore(0, addr) {
+			return m
+		}
+	}
+	return nil
+}
+
+func (c *Cloud) holderBefore(age time.Duration, addr netip.Addr) string {
+	for _, a := range slices.Backward(c.holders[addr]) {
+		if time.Since(a.at) >= age {
+			return a.to
+		}
+	}
+	return ""
+}
+
+// Assign does what a person does in the provider's console. machine is any name, or "" to unassign the address.
+func (c *Cloud) Assign(addr netip.Addr, machine string) {
+	c.w.mu.Lock()
+	defer c.w.mu.Unlock()
+	c.w.Say("the cloud delivers %v to %q", addr, machine)
+	c.holders[addr] = append(c.holders[addr], assignment{machine, time.Now()})
+	if next := c.next[addr]; next != nil && next.Name != machine {
+		delete(c.next, addr)
+	}
+}
+
+// SlowDown replaces CloudDelay.
+func (c *Cloud) SlowDown(delay time.Duration) {
+	c.w.mu.Lock()
+	defer c.w.mu.Unlock()
+	c.delay = delay
 }
 
 // Counts returns how many moves and requests there were since the last call.
@@ -94,25 +141,41 @@ func (d cloudDriver) serve(r message.Request) (a message.Answer, takes time.Dura
 		return failure(message.Retryable, "no answer"), time.Duration(r.DeadlineMS) * time.Millisecond
 	case c.fault == CloudDenies:
 		return failure(message.Auth, "not authorized"), roundTrip
+	case c.fault == CloudThrottles:
+		return failure(message.Throttled, "rate limit exceeded"), roundTrip
 	}
-	a, takes = message.Answer{OK: true, Here: true}, roundTrip
+	var lag time.Duration
+	if c.fault == CloudLags {
+		lag = cloudLag
+	}
+	a, takes = message.Answer{OK: true, Here: true, Self: []string{d.Name}}, roundTrip
 	for _, at := range r.Addresses {
-		switch holder := c.holders[at.Address]; {
-		case holder == d.Machine:
-		case r.Do == message.Ensure:
-			a.Changed, takes = true, CloudDelay+roundTrip
-			if c.next[at.Address] != d.Machine {
-				c.next[at.Address], c.moves = d.Machine, c.moves+1
-			}
-			time.AfterFunc(CloudDelay, func() {
-				c.w.mu.Lock()
-				defer c.w.mu.Unlock()
-				c.w.Say("the cloud delivers %v to %s", at.Address, d.Name)
-				c.holders[at.Address] = d.Machine
-			})
+		switch holder := c.holderBefore(lag, at.Address); {
+		case holder == d.Name:
+		case r.Do != message.Ensure:
+			a.Here, a.Holder = false, holder
+		case c.fault == CloudAborts:
+			return failure(message.Retryable, "the action has failed"), c.delay
 		default:
-			a.Here, a.Holder = false, holder.String()
+			a.Changed, takes = true, c.delay+roundTrip
+			d.move(at)
 		}
 	}
+	if deadline := time.Duration(r.DeadlineMS) * time.Millisecond; takes > deadline {
+		return failure(message.Retryable, "the action still runs"), deadline
+	}
 	return a, takes
+}
+
+// move begins a move, unless it is under way. The caller holds w.mu.
+func (d cloudDriver) move(at message.Address) {
+	c := d.w.Cloud
+	if c.next[at.Address] == d.Machine {
+		return
+	}
+	c.next[at.Address], c.moves = d.Machine, c.moves+1
+	if removesFirst := slices.Contains(at.Words, "alias_ip"); removesFirst {
+		c.holders[at.Address] = append(c.holders[at.Address], assignment{at: time.Now()})
+	}
+	time.AfterFunc(c.delay, func() { c.Assign(at.Address, d.Name) })
 }

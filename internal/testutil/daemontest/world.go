@@ -108,7 +108,7 @@ func emptyPools() {
 func NewWorld(judge Judge, dir string, random *rand.Rand, trace io.Writer) *World {
 	w := &World{judge: judge, dir: dir, trace: trace, secret: pki.NewSecret(), holders: map[netip.Addr][]*Machine{}, silentSince: map[netip.Addr]time.Time{}}
 	w.Net, w.LAN, w.Register = newNetwork(&w.mu, random), &LAN{w: w, asked: map[*Machine][]time.Time{}}, &Register{w: w, cells: map[string]string{}}
-	w.Cloud = &Cloud{w: w, holders: map[netip.Addr]*Machine{}, next: map[netip.Addr]*Machine{}}
+	w.Cloud = &Cloud{w: w, holders: map[netip.Addr][]assignment{}, delay: CloudDelay, next: map[netip.Addr]*Machine{}}
 	return w
 }
 

@@ -1,0 +1,359 @@
+package tiebreak_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/internal/testutil/daemontest"
+)
+
+// recovery is the time after the end of a provider's fault by which a node that can serve has the address.
+const recovery = 30*time.Second + daemontest.CloudDelay
+
+// stranger is a machine outside the cluster.
+const stranger = "i-other"
+
+// removesFirst is a file whose way leaves the address unassigned during each move.
+var removesFirst = "cloud eu {\n driver gcp\n fencing provider\n timeout 15s\n}\n" + daemontest.File(100, "announce cloud eu alias_ip")
+
+var apiFaults = map[string]daemontest.CloudFault{
+	"hangs": daemontest.CloudHangs, "denies": daemontest.CloudDenies, "throttles": daemontest.CloudThrottles, "aborts": daemontest.CloudAborts,
+}
+
+func (p cloudPair) track(service string) {
+	p.a.Units.Set(service, true)
+	p.b.Units.Set(service, true)
+	daemontest.Must[api.Done](p.a, api.PathTrack, api.TrackRequest{Service: service, Tracked: true})
+	time.Sleep(15 * time.Second)
+}
+
+func (p cloudPair) failCheck(on ...*daemontest.Machine) {
+	p.set(state.SetCommand{Check: new("http://127.0.0.1/health")})
+	time.Sleep(15 * time.Second)
+	for _, m := range on {
+		m.Units.Respond(errors.New("status 503"))
+	}
+}
+
+func TestFailoverFollowsTheProvidersRecovery(t *testing.T) {
+	testutil.Long(t)
+	loseService := func(p cloudPair) { p.a.Units.Set("haproxy", false) }
+	for name, fault := range apiFaults {
+		for _, loss := range []struct {
+			name, file string
+			do         func(cloudPair)
+		}{
+			{"power", daemontest.File(100), func(p cloudPair) { p.a.PowerOff() }},
+			{"service", daemontest.File(100), loseService},
+			{"guarded service", guardedCloud + daemontest.File(100, "announce cloud eu private_ip"), loseService},
+		} {
+			t.Run(name+"/"+loss.name, func(t *testing.T) {
+				inCloud(t, loss.file, func(p cloudPair) {
+					p.track("haproxy")
+					p.Cloud.Counts()
+					p.Cloud.Set(fault)
+					loss.do(p)
+					time.Sleep(170 * time.Second)
+					if _, requests := p.Cloud.Counts(); requests > 50 {
+						p.t.Errorf("%d requests during the fault", requests)
+					}
+					p.Cloud.Set(daemontest.CloudWorks)
+					p.ends(recovery, p.b, 1)
+				})
+			})
+		}
+	}
+}
+
+func TestCloudPairOnABadDay(t *testing.T) {
+	testutil.Long(t)
+	takesBackAlone := func(from string) func(cloudPair) {
+		return func(p cloudPair) {
+			p.b.PowerOff()
+			for range 2 {
+				time.Sleep(40 * time.Second)
+				p.Cloud.Assign(daemontest.VIP, from)
+				p.ends(recovery, p.a, 1)
+			}
+		}
+	}
+	for name, test := range map[string]func(cloudPair){
+		"a survivor takes an unassigned address":       takesBackAlone(""),
+		"a survivor takes the address from a stranger": takesBackAlone(stranger),
+		"stale reads do not demote a survivor": func(p cloudPair) {
+			p.Cloud.Set(daemontest.CloudLags)
+			p.a.PowerOff()
+			p.ends(8*time.Second, p.b, 1)
+			for range 30 {
+				p.ends(time.Second, p.b, 0)
+			}
+		},
+		"stale reads are no outage": func(p cloudPair) {
+			p.Cloud.Set(daemontest.CloudLags)
+			daemontest.Must[api.TransferResult](p.a, api.PathTransfer, api.TransferRequest{})
+			for range 15 {
+				if time.Sleep(time.Second); p.b.Status().Health.State == api.Outage {
+					p.t.Fatal(p.b.Status().Warnings)
+				}
+			}
+		},
+		"a node whose move has failed is not avoided when it is needed": func(p cloudPair) {
+			p.track("haproxy")
+			p.Cloud.Set(daemontest.CloudDenies)
+			p.beginTransfer(p.a)
+			p.ends(20*time.Second, p.a, 0)
+			p.Cloud.Set(daemontest.CloudWorks)
+			p.a.Units.Set("haproxy", false)
+			p.ends(recovery, p.b, 1)
+		},
+		"a split moves the address once": func(p cloudPair) {
+			p.a.CutFrom(p.b)
+			p.ends(2*time.Minute, p.b, 1)
+		},
+		"a split comes to rest although moves outlast the timeout": func(p cloudPair) {
+			p.Cloud.SlowDown(40 * time.Second)
+			p.a.CutFrom(p.b)
+			time.Sleep(3 * time.Minute)
+			p.Cloud.Counts()
+			p.ends(2*time.Minute, p.Cloud.Holder(daemontest.VIP), 0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) { inCloud(t, daemontest.File(100), test) })
+		t.Run(name+", removing first", func(t *testing.T) { inCloud(t, removesFirst, test) })
+	}
+}
+
+func TestStandbyWithAFailingCheckInTheCloud(t *testing.T) {
+	testutil.Long(t)
+	for name, test := range map[string]func(cloudPair){
+		"leaves a healthy owner alone until it passes": func(p cloudPair) {
+			p.failCheck(p.b)
+			p.a.CutFrom(p.b)
+			p.ends(30*time.Second, p.a, 0)
+			p.says(p.b, api.Unknown, "its check fails")
+			p.a.PowerOff()
+			p.b.Units.Respond(nil)
+			p.ends(10*time.Second, p.b, 1)
+		},
+		"replaces an owner whose check has failed too": func(p cloudPair) {
+			p.failCheck(p.a, p.b)
+			time.Sleep(5 * time.Second)
+			p.a.PowerOff()
+			p.ends(10*time.Second, p.b, 1)
+		},
+		"takes an address that nobody has": func(p cloudPair) {
+			p.failCheck(p.b)
+			p.a.PowerOff()
+			p.Cloud.Assign(daemontest.VIP, "")
+			p.ends(recovery, p.b, 1)
+		},
+	} {
+		t.Run(name, func(t *testing.T) { inCloud(t, daemontest.File(100), test) })
+	}
+}
+
+func TestUnassignedAddressIsAnOutageInStatusAndHistory(t *testing.T) {
+	inCloud(t, daemontest.File(100), func(p cloudPair) {
+		p.Cloud.Set(daemontest.CloudAborts)
+		p.Cloud.Assign(daemontest.VIP, "")
+		time.Sleep(11 * time.Second)
+		p.says(p.b, api.Outage, "to no machine")
+		p.Cloud.Set(daemontest.CloudWorks)
+		p.ends(recovery, p.a, 1)
+		history := daemontest.Must[[]api.Move](p.b, api.PathHistory, struct{}{})
+		if !slices.ContainsFunc(history, func(m api.Move) bool { return m.Outage && strings.Contains(m.Reason, "to no machine") }) {
+			t.Errorf("the history has %+v", history)
+		}
+	})
+}
+
+func TestFormerMemberLosesItsCopyOnLoopback(t *testing.T) {
+	testutil.Long(t)
+	has := func(p cloudPair, m *daemontest.Machine, want int) {
+		p.t.Helper()
+		if got := m.Host().Has("lo"); len(got) != want {
+			p.t.Errorf("%v has %v on lo", m, got)
+		}
+	}
+	for name, test := range map[string]func(cloudPair){
+		"the owner leaves": func(p cloudPair) {
+			daemontest.Must[api.Done](p.a, api.PathLeave, api.LeaveRequest{})
+			for p.Cloud.Holder(daemontest.VIP) == p.a {
+				has(p, p.a, 1)
+				time.Sleep(time.Second)
+			}
+			time.Sleep(5 * time.Second)
+			has(p, p.a, 0)
+			has(p, p.b, 1)
+		},
+		"the owner leaves while moves fail": func(p cloudPair) {
+			p.Cloud.Set(daemontest.CloudAborts)
+			done := daemontest.Must[api.Done](p.a, api.PathLeave, api.LeaveRequest{})
+			time.Sleep(30 * time.Second)
+			if has(p, p.a, 1); !strings.Contains(done.Message, "cleanup --all") {
+				p.t.Errorf("leave says %+v", done)
+			}
+		},
+		"the standby is removed": func(p cloudPair) {
+			daemontest.Must[api.Done](p.a, api.PathRemove, api.NodeRequest{Node: "n2"})
+			time.Sleep(20 * time.Second)
+			has(p, p.a, 1)
+			has(p, p.b, 0)
+			p.b.Stop()
+			p.b.Start()
+			time.Sleep(20 * time.Second)
+			has(p, p.b, 0)
+		},
+		"the owner is removed while moves fail": func(p cloudPair) {
+			p.Cloud.Set(daemontest.CloudAborts)
+			p.beginTransfer(p.a)
+			daemontest.Must[api.Done](p.b, api.PathRemove, api.NodeRequest{Node: "n1"})
+			time.Sleep(30 * time.Second)
+			has(p, p.a, 1)
+			p.Cloud.Set(daemontest.CloudWorks)
+			time.Sleep(recovery + 10*time.Second)
+			has(p, p.a, 0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) { inCloud(t, daemontest.File(100), test) })
+	}
+}
+
+// TestCloudPairSettlesAfterRandomFaults overlaps faults of the nodes and of the provider. The provider recovers first,
+// and a node that can serve must then get each address. RAFTVIP_CLOUD_SEEDS is the number of seeds, each of which is a subtest.
+func TestCloudPairSettlesAfterRandomFaults(t *testing.T) {
+	seeds, err := strconv.Atoi(os.Getenv("RAFTVIP_CLOUD_SEEDS"))
+	if err != nil {
+		seeds = testutil.Size(2, 1)
+	}
+	twoGroups := "raft {\n ownership separate\n}\n" + daemontest.File(100) + strings.NewReplacer("WEB", "API", "51", "52", ".100", ".101").Replace(daemontest.File(100))
+	for seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			inCloud(t, []string{daemontest.File(100), twoGroups, removesFirst}[seed%3], func(p cloudPair) {
+				dice := rand.New(rand.NewPCG(uint64(seed), 0))
+				for range 3 {
+					(&badDay{cloudPair: p, dice: dice}).live()
+				}
+			})
+		})
+	}
+}
+
+// A badDay is one round of random faults.
+type badDay struct {
+	cloudPair
+	dice     *rand.Rand
+	repairs  []func()
+	isolated []*daemontest.Machine
+	// split is set once the nodes have lost each other, and lostInSplit has the machines that failed after that.
+	split       bool
+	lostInSplit []*daemontest.Machine
+	apiFails    bool
+}
+
+func (d *badDay) live() {
+	for range 1 + d.dice.IntN(4) {
+		time.Sleep(time.Duration(d.dice.IntN(8000)) * time.Millisecond)
+		if d.dice.IntN(5) < 2 {
+			d.failProvider()
+		} else {
+			d.failNode()
+		}
+	}
+	if d.apiFails {
+		time.Sleep(time.Minute)
+		d.rests(time.Duration(d.dice.IntN(120)) * time.Second)
+		d.Say("the provider works again")
+		d.Cloud.Set(daemontest.CloudWorks)
+	}
+	time.Sleep(recovery)
+	d.Await(0, d.served)
+	time.Sleep(time.Minute - recovery)
+	d.rests(time.Minute)
+	for _, repair := range d.repairs {
+		repair()
+	}
+	time.Sleep(time.Minute)
+	d.Await(0, d.agrees)
+	d.AwaitHealthy(d.a, d.b)
+}
+
+func (d *badDay) rests(period time.Duration) {
+	d.Cloud.Counts()
+	time.Sleep(period)
+	moves, requests := d.Cloud.Counts()
+	// Half of Hetzner's limit, which is one request a second.
+	if allowed := 8 + int(period.Seconds())/2; moves > 0 || requests > allowed {
+		d.t.Fatalf("%d moves and %d requests in %v, a minute after the last fault", moves, requests, period)
+	}
+}
+
+func (d *badDay) canServe(m *daemontest.Machine) bool {
+	return m != nil && m.Running() && !slices.Contains(d.isolated, m)
+}
+
+// served returns an error if a node could serve an address that no such node has.
+func (d *badDay) served() error {
+	i := slices.IndexFunc(d.Machines, d.canServe)
+	if i < 0 {
+		return nil
+	}
+	for _, g := range d.Machines[i].Status().Groups {
+		for _, a := range g.Addresses {
+			switch holder := d.Cloud.Holder(a.Prefix.Addr()); {
+			case d.canServe(holder):
+			case slices.Contains(d.lostInSplit, holder) && strings.Contains(fmt.Sprint(d.Machines[i].Status().Warnings), "moved the addresses away"):
+				d.t.Log("excused: the stand-in has died in a split")
+			default:
+				return fmt.Errorf("%v goes to %v, and %v is %s: %s", a.Prefix, holder, d.Machines[i], g.State, g.Why)
+			}
+		}
+	}
+	return nil
+}
+
+func (d *badDay) failProvider() {
+	if d.dice.IntN(3) == 0 {
+		d.Cloud.Assign(daemontest.VIP, []string{"", stranger}[d.dice.IntN(2)])
+		return
+	}
+	fault := daemontest.CloudFails + daemontest.CloudFault(d.dice.IntN(int(daemontest.CloudLags)))
+	d.Say("fault %d of the API", fault)
+	d.Cloud.Set(fault)
+	d.apiFails = true
+}
+
+func (d *badDay) failNode() {
+	i, kind := d.dice.IntN(2), d.dice.IntN(6)
+	m, other := d.Machines[i], d.Machines[1-i]
+	d.Say("fault %d on %v", kind, m)
+	switch {
+	case kind == 0:
+		d.split, d.repairs = true, append(d.repairs, m.CutFrom(other))
+	case kind == 1:
+		d.split, d.repairs = true, append(d.repairs, d.Net.Cut(daemontest.Direction{From: m.IP, To: other.IP}))
+	case kind == 2:
+		d.isolated, d.repairs = append(d.isolated, m), append(d.repairs, m.Isolate())
+	case !m.Running():
+	case kind == 3:
+		d.repairs = append(d.repairs, m.PowerOff())
+	case kind == 4:
+		m.Stop()
+		m.Start()
+	default:
+		d.beginTransfer(m)
+	}
+	if d.split && !d.canServe(m) {
+		d.lostInSplit = append(d.lostInSplit, m)
+	}
+}
