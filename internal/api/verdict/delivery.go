@@ -47,8 +47,3 @@ func firstOf(a api.Announcer) string {
 
 // DeliveryOutage reports whether a problem says that the network has taken the addresses from their owner.
 func DeliveryOutage(p api.Problem) bool { return p.Code == deliveredElsewhere.code }
-
-// Misdelivers reports whether an announcer shows such a problem.
-func Misdelivers(a api.Announcer) bool {
-	return a.Wanted && !a.Here && (a.Holder != "" || a.Unassigned)
-}

@@ -45,6 +45,11 @@ func (p cloudPair) failCheck(on ...*daemontest.Machine) {
 	}
 }
 
+func (p cloudPair) hadOutage(on *daemontest.Machine, text string) bool {
+	history := daemontest.Must[[]api.Move](on, api.PathHistory, struct{}{})
+	return slices.ContainsFunc(history, func(m api.Move) bool { return m.Outage && strings.Contains(m.Reason, text) })
+}
+
 func TestFailoverFollowsTheProvidersRecovery(t *testing.T) {
 	testutil.Long(t)
 	loseService := func(p cloudPair) { p.a.Units.Set("haproxy", false) }
@@ -119,6 +124,9 @@ func TestCloudPairOnABadDay(t *testing.T) {
 		"a split moves the address once": func(p cloudPair) {
 			p.a.CutFrom(p.b)
 			p.ends(2*time.Minute, p.b, 1)
+			if p.hadOutage(p.a, "not to the owner") {
+				p.t.Error("the history takes the peer's move for an outage")
+			}
 		},
 		"a split comes to rest although moves outlast the timeout": func(p cloudPair) {
 			p.Cloud.SlowDown(40 * time.Second)
@@ -170,9 +178,10 @@ func TestUnassignedAddressIsAnOutageInStatusAndHistory(t *testing.T) {
 		p.says(p.b, api.Outage, "to no machine")
 		p.Cloud.Set(daemontest.CloudWorks)
 		p.ends(recovery, p.a, 1)
-		history := daemontest.Must[[]api.Move](p.b, api.PathHistory, struct{}{})
-		if !slices.ContainsFunc(history, func(m api.Move) bool { return m.Outage && strings.Contains(m.Reason, "to no machine") }) {
-			t.Errorf("the history has %+v", history)
+		p.Cloud.Assign(daemontest.VIP, stranger)
+		p.ends(recovery, p.a, 1)
+		if !p.hadOutage(p.b, "to no machine") || !p.hadOutage(p.b, stranger) {
+			p.t.Error("the history lacks an outage")
 		}
 	})
 }

@@ -87,12 +87,14 @@ func (l *Log) Record(ctx context.Context, from Source, log *slog.Logger) {
 func (r *recorder) observe(reports map[string]health.Seen) {
 	before, now := r.failing, time.Now()
 	r.failing = make(map[string]time.Time)
-	if !anyTrouble(reports) {
+	strayed := anyStrayed(reports)
+	if !strayed && !anyTrouble(reports) {
 		return
 	}
 	for _, p := range r.Problems() {
+		isOutage := verdict.ServiceOutage(p) || strayed && verdict.DeliveryOutage(p)
 		for _, group := range p.Groups {
-			if _, noted := r.failing[group]; noted || !verdict.ServiceOutage(p) && !verdict.DeliveryOutage(p) {
+			if _, noted := r.failing[group]; noted || !isOutage {
 				continue
 			}
 			from, lasts := before[group]
@@ -109,16 +111,30 @@ func (r *recorder) observe(reports map[string]health.Seen) {
 	}
 }
 
-// anyTrouble reports whether a service is down, an address elsewhere or a port closed. It costs far less than the status.
+// anyTrouble reports whether a service is down or a port closed. It costs far less than the status.
 func anyTrouble(reports map[string]health.Seen) bool {
 	for _, h := range reports {
 		down := slices.ContainsFunc(h.All(), func(g health.GroupReport) bool { return !(api.GroupNode{Services: g.Services}).Serves() })
-		misdelivered := slices.ContainsFunc(h.Announcers, verdict.Misdelivers)
-		if down || misdelivered || slices.ContainsFunc(h.Knocks, func(k health.Knock) bool { return k.State == api.PortClosed }) {
+		if down || slices.ContainsFunc(h.Knocks, func(k health.Knock) bool { return k.State == api.PortClosed }) {
 			return true
 		}
 	}
 	return false
+}
+
+// anyStrayed reports whether a provider delivers an owner's addresses to no machine that answers for them.
+func anyStrayed(reports map[string]health.Seen) bool {
+	var all []api.Announcer
+	for _, h := range reports {
+		all = append(all, h.Announcers...)
+	}
+	return slices.ContainsFunc(all, func(a api.Announcer) bool {
+		mayAnswer := func(o api.Announcer) bool {
+			return o.ByProvider && (len(o.Names) == 0 || slices.Contains(o.Names, a.Holder))
+		}
+		elsewhere := a.Wanted && !a.Here && a.Holder != ""
+		return a.Unassigned || elsewhere && !slices.ContainsFunc(all, mayAnswer)
+	})
 }
 
 // explainMove adds the cause to a move away from a service. The move itself does not wait until that is known.
