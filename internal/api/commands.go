@@ -244,6 +244,9 @@ type DrillLeg struct {
 	Observer string `json:"observer,omitempty"`
 	// Gap is the longest time without a reply that the observer saw.
 	Gap float64 `json:"gap_seconds"`
+	// Unprobed is true if the probes got no replies, as behind port security. Gap is then that of the history,
+	// which lacks the time that the network needs to follow.
+	Unprobed bool `json:"unprobed,omitempty"`
 	// Holders is the number of machines that replied during the move; 2 means the old owner and
 	// then the new one.
 	Holders int `json:"holders"`

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -67,6 +68,10 @@ that. The gaps are printed and recorded in the history.`,
 				lines := []string{fmt.Sprintf("%s, watched from %s:", r.Address, r.Observer)}
 				for _, m := range r.Moves {
 					lines = append(lines, fmt.Sprintf("%s -> %s: gap %s", m.From, m.To, seconds(m.Gap)))
+				}
+				if slices.ContainsFunc(r.Moves, func(m api.DrillLeg) bool { return m.Unprobed }) {
+					lines = append(lines, "not verified: the probes got no replies, as behind port security, so the nodes have timed themselves",
+						"hint: the network may need longer to follow; measure from a client")
 				}
 				return strings.Join(lines, "\n")
 			})

@@ -198,9 +198,19 @@ func (srv *Server) drillLeg(ctx context.Context, t GroupView, observer state.Nod
 	if leg.Holders = len(s.o.Holders); observer.Name == from && !address.routed {
 		leg.Holders++ // the old owner does not hear itself
 	}
+	if leg.Unprobed = !address.routed && heardOnlyAnnouncements(s.o); leg.Unprobed {
+		err := srv.waitOwner(ctx, t, to)
+		move, _ := t.State().LastMove(t.Name)
+		leg.Gap = move.Gap.Seconds()
+		return leg, err
+	}
 	srv.noteDrill(ctx, t, to, leg, observer.Name)
 	return leg, srv.waitOwner(ctx, t, to)
 }
+
+// heardOnlyAnnouncements reports whether the network has dropped the probes. The new owner's few announcements
+// look like replies, and the pauses between them like gaps.
+func heardOnlyAnnouncements(o api.Observation) bool { return o.Answers < o.Asked/50 }
 
 // checkReplyingLink rejects a move that only appears to work. The new owner replies on any of its
 // interfaces (the weak host model), but announces only on the interface that has the address.

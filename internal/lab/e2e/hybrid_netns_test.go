@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -58,6 +59,13 @@ func TestHybridYieldsToAHigherPriorityKeepalived(t *testing.T) {
 	owner(t, c, other)
 	waitRouter(t, other, "V", "master", inState("master"))
 	waitItems(t, other.Host, ours, routed)
+	netlab.MustWait(t, 20*time.Second, "both moves in the history", func() error {
+		text, rival := run(t, o, "history"), k.host.Addr4(netlab.Front).String()
+		if strings.Count(text, "VRRP: ") != 2 || !strings.Contains(text, rival+" -> "+other.Name+"  up to ") {
+			return errors.New(text)
+		}
+		return nil
+	})
 }
 
 // TestHybridLooksLikeOneMasterAcrossFailovers: whatever becomes of the Raft owner, a keepalived of lower

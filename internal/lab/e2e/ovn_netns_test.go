@@ -3,11 +3,15 @@
 package e2e
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"regexp"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -66,4 +70,31 @@ func TestOVNWithMistakesIsNotHealthy(t *testing.T) {
 	must(t, o.AllowAddress(f.ctx, lb2.Host))
 	f.prints(lb1, "raftvip status --check", "RAFTVIP OK")
 	f.answeredBy(lb2)
+}
+
+func TestOVNDrillSaysWhatAClientLoses(t *testing.T) {
+	f := newCloudFleet(t)
+	o, lb1, lb2 := f.startOVN(""), f.machines[0], f.machines[1]
+	for _, m := range f.machines {
+		must(t, o.AllowAddress(f.ctx, m.Host))
+	}
+	f.run(lb2, joinCommand.FindString(f.run(lb1, "raftvip init --vip 10.0.0.50/24 --service haproxy --now"))+" --now")
+	f.prints(lb1, "raftvip status --check", "RAFTVIP OK")
+	f.answeredBy(lb1)
+	var lost atomic.Int64
+	stop := repeatUntil(requestEvery, func() {
+		if conn, err := (dialer{from: f.lab.Client(0), to: privateVIP, port: 80}).dial(900 * time.Millisecond); err != nil {
+			lost.Add(int64(requestEvery))
+		} else {
+			conn.Close()
+		}
+	})
+	defer stop()
+	var result api.DrillResult
+	must(t, json.Unmarshal([]byte(f.run(lb1, "raftvip drill --json")), &result))
+	stop()
+	t.Logf("the client lost %v; the drill says %+v", time.Duration(lost.Load()), result.Moves)
+	if stated := result.Moves[0].Gap + result.Moves[1].Gap; stated > time.Duration(lost.Load()).Seconds()+1 {
+		t.Errorf("the drill states %.1f s", stated)
+	}
 }

@@ -32,6 +32,7 @@ func TestRecipeDisk(t *testing.T) {
 		f.prints(m, "systemctl is-active nginx && curl -sS --max-time 2 http://192.0.2.10/greeting", text)
 	}
 	f.awaitHealthyPair()
+	judgeTruth := f.watchWebClient()
 	f.run(lb2, "echo again >/var/www/html/greeting && raftvip transfer lb1")
 	servedBy(lb1, "again")
 	f.runAll("! journalctl -u raftvip | grep 'hook exited 75'")
@@ -46,6 +47,7 @@ func TestRecipeDisk(t *testing.T) {
 	must(t, lb1.PowerOn(f.ctx, func() { must(t, f.lab.RouteVia(f.ctx, f.lab.Client(0))) }))
 	attach(lb1)
 	f.awaitHealthyPair()
+	must(t, judgeTruth())
 
 	must(t, f.lab.Isolate(lb2.Host))
 	servedBy(lb1, "again")

@@ -5,6 +5,8 @@ package e2e
 import (
 	"testing"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 // The recipes in this file have outages that the lease and the addresses do not show.
@@ -13,15 +15,7 @@ import (
 func filedRecipe(file string, events ...recipeEvent) recipe {
 	return recipe{
 		service: "nginx", short: ".", events: func([]recipeEvent) []recipeEvent { return events },
-		client: func(s *site) appClient {
-			return requestsOnly(func() error {
-				conn, err := dialer{from: s.lab.Client(0), to: documentedVIP, port: 80}.dial(900 * time.Millisecond)
-				if err != nil {
-					return err
-				}
-				return conn.Close()
-			})
-		},
+		client: func(s *site) appClient { return requestsOnly(s.connectToWeb) },
 		setUp: func(s *site) {
 			for _, m := range s.pair {
 				must(s.t, m.WriteFile(ownFile, file, 0o644))
@@ -30,6 +24,14 @@ func filedRecipe(file string, events ...recipeEvent) recipe {
 			s.run(s.pair[1], joinCommand.FindString(s.run(s.pair[0], "touch /run/role && raftvip init --vip 192.0.2.10/24 --now"))+" --now")
 		},
 	}
+}
+
+func (f *fleet) connectToWeb() error {
+	conn, err := dialer{from: f.lab.Client(0), to: documentedVIP, port: 80}.dial(900 * time.Millisecond)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
 }
 
 func longOutage(name string, do func(*site)) recipeEvent {
@@ -71,4 +73,40 @@ vrrp_instance default {
 		s.run(s.second, "touch /run/role")
 		s.run(s.first, "systemctl stop nginx && rm /run/role")
 	})))
+}
+
+// watchWebClient watches all machines with a client of port 80, for a test without a recipe's events.
+func (f *fleet) watchWebClient() (judge func() error) {
+	w := f.watchTruth(f.machines, f.inNeighbourCache)
+	request := w.recording(f.connectToWeb)
+	stop := repeatUntil(shortEvery, func() { _ = request() }) // the watch has the result
+	f.t.Cleanup(func() { stop(); w.stop() })
+	time.Sleep(time.Second) // the client learns where the address is
+	return func() error { stop(); return w.judge() }
+}
+
+func TestRecipeTruthBesideKeepalived(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	binary(t)
+	t.Parallel()
+	s := newSite(t, haproxyRecipe(), byKeepalived)
+	lb1, lb2 := s.pair[0], s.pair[1]
+	s.run(lb2, "raftvip migrate")
+	judge := s.watchWebClient()
+	movesTo := func(m *netlab.Machine) { s.awaitOwner(m); time.Sleep(2 * time.Second) }
+
+	must(t, lb1.LosePower())
+	movesTo(lb2)
+	s.prints(lb2, "raftvip status", "degraded: lb2 serves 192.0.2.10, and the preferred VRRP router 192.0.2.11 has fallen silent")
+	s.powerOn(lb1)
+	movesTo(lb1)
+	s.prints(lb2, "raftvip status", "degraded: the VRRP router 192.0.2.11 serves 192.0.2.10, and lb2 would take over")
+
+	s.run(lb1, "sed -i 's/priority .*/priority 50/' "+keepalivedFile+" && systemctl reload keepalived")
+	movesTo(lb2)
+	s.prints(lb2, "raftvip status", "does not show whether a backup would take over")
+	s.run(lb2, "systemctl restart raftvip")
+	movesTo(lb2)
+	t.Log(s.run(lb2, "raftvip history"))
+	must(t, judge())
 }

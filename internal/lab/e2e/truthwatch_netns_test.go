@@ -161,10 +161,22 @@ func (w *truthWatch) readHistories() (unread error) {
 	for _, m := range w.nodes {
 		moves, err := askDaemon[[]api.Move](w.ctx, m, api.PathHistory)
 		if unread = errors.Join(unread, err); err == nil {
-			w.history[m.Name] = moves
+			w.history[m.Name] = w.withNames(moves)
 		}
 	}
 	return unread
+}
+
+// withNames names the machines that a history knows only as VRRP routers.
+func (w *truthWatch) withNames(moves []api.Move) []api.Move {
+	for _, m := range w.nodes {
+		for i := range moves {
+			if moves[i].To == m.Host.Addr4(netlab.Front).String() {
+				moves[i].To = m.Name
+			}
+		}
+	}
+	return moves
 }
 
 // timeline shows an account to the reader of a failure.

@@ -37,7 +37,7 @@ func TestReasonsOfEarlierReleasesKeepTheirMeaning(t *testing.T) {
 }
 
 func TestDelaysSurviveTheirText(t *testing.T) {
-	reason := "drill; " + Hooks.Clause(69120*time.Millisecond) + "; the failure had lasted up to 300ms; the provider took about 3."
+	reason := "drill; " + Hooks.Clause(69120*time.Millisecond) + "; the failure had lasted up to 300ms; the provider confirmed it after about 3."
 	if got := fmt.Sprint(Failing.In(reason), Hooks.In(reason), Delivery.In(reason)); got != "300ms 1m9.1s 0s" {
 		t.Errorf("%q states %s", reason, got)
 	}

@@ -13,7 +13,7 @@ type Delay string
 const (
 	Failing  Delay = "the failure had lasted up to "
 	Hooks    Delay = "the hooks took about "
-	Delivery Delay = "the provider took about "
+	Delivery Delay = "the provider confirmed it after about "
 )
 
 // Clause states a delay.

@@ -39,7 +39,8 @@ network() {
 		-- lsp-set-addresses from-$1 router -- lsp-set-options from-$1 router-port=to-$1
 }
 network inside 02:00:00:ff:00:01 %v/24
-network outside 02:00:00:ff:00:02 203.0.113.1/24`
+network outside 02:00:00:ff:00:02 203.0.113.1/24
+ovn-nbctl --timeout=60 --wait=sb sync # ovn-controller 23.03 can die of an empty southbound database`
 
 const ovnGroup = `ovn-nbctl lsp-add inside vip -- lsp-set-addresses vip "02:00:00:ff:00:03 %[1]v" -- lsp-set-type vip virtual \
 	-- lsp-set-options vip virtual-ip=%[1]v virtual-parents=%[2]s
