@@ -146,6 +146,42 @@ func TestRenamedInstanceKeepsTheHooksOfBothNodes(t *testing.T) {
 	}
 }
 
+// notify_fault of the old name would run beside notify_master of the new one, and could stop the application.
+func TestRenameThatMakesANewGroupIsNoFault(t *testing.T) {
+	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+		file := func(priority int) string {
+			return "raft {\n ownership separate\n}\n" + daemontest.File(priority, "notify_fault /nonexistent/hook")
+		}
+		all := w.Start(file(150), file(100))
+		w.AwaitOwner(daemontest.VIP, all[0])
+		for _, text := range []string{renamed(file(150)), file(150)} {
+			time.Sleep(5 * time.Second)
+			mustReload(t, all[0], text)
+		}
+		time.Sleep(5 * time.Second)
+		for _, m := range all {
+			if runs := m.Status().Hooks; len(runs) > 0 {
+				t.Errorf("%v ran %+v", m, runs)
+			}
+		}
+	})
+}
+
+func TestFaultOfARenamedInstanceCostsNoOther(t *testing.T) {
+	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+		file := func(priority int) string {
+			return daemontest.File(priority, "track_interface {", "backend", "}") + strings.NewReplacer("WEB", "DB", "id 51", "id 52").Replace(onlySecond(priority))
+		}
+		all := w.Start(file(150), file(100))
+		mustReload(t, all[1], renamed(file(100)))
+		all[1].Tracked.Set("backend", false)
+		time.Sleep(time.Second)
+		all[0].Stop()
+		w.AwaitOwner(second, all[1])
+		w.AwaitOwner(daemontest.VIP, nil)
+	})
+}
+
 func TestStandbysAddressWithoutAnInterfaceCostsNoOther(t *testing.T) {
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		all := w.Start(daemontest.File(150), daemontest.File(100))

@@ -197,11 +197,16 @@ func (h *Hooks) followRename(old Present, now []Present) bool {
 	if i < 0 {
 		return false
 	}
-	f := h.followers[old.Subject]
+	f, renamed := h.followers[old.Subject], old
+	renamed.Subject = now[i].Subject
+	f.update(renamed)
+	h.record.rename(old.Subject, renamed.Name)
+	h.transitions.rename(old.Subject, renamed.Subject)
+	h.known[renamed.Subject], h.unsaid = renamed, true
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	delete(h.followers, old.Subject)
-	h.record.rename(old.Subject, now[i].Name)
-	old.Subject = now[i].Subject
-	h.followers[old.Subject], h.known[old.Subject] = f, old
+	h.followers[renamed.Subject] = f
 	return true
 }
 

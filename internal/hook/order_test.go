@@ -80,3 +80,25 @@ func TestRenamedInstanceRunsNoCommand(t *testing.T) {
 		b.want("0s A master", "10s A backup")
 	})
 }
+
+func TestRenamedInstanceIsReportedUnderItsNewNameOnly(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		b := newBench(t, at(0, 1), func(c *config.Config) {
+			c.Instances = append(c.Instances, &config.Instance{Name: "B", Hooks: hooksOf("A")})
+		})
+		defer b.end()
+		for _, name := range []string{"A", "B"} {
+			b.set(Present{Subject: Subject{Instance, name}, State: Master, Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.10/24")}})
+			time.Sleep(5 * time.Second)
+		}
+		if all := b.Transitions(); len(all) != 1 || all[0].Name != "B" || time.Since(all[0].Since) != 10*time.Second {
+			t.Errorf("the transitions are %+v", all)
+		}
+		if failed := b.MasterHooks(); len(failed) != 1 || failed[0].Name != "B" {
+			t.Errorf("the failed hooks are %+v", failed)
+		}
+		if previous := b.record.before(Subject{Instance, "B"}); previous != Master {
+			t.Errorf("the next command gets the previous state %q", previous)
+		}
+	})
+}

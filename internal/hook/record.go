@@ -96,10 +96,12 @@ func (r *record) ran(h api.Hook) {
 	r.writer.Start(r.write)
 }
 
-// rename gives the ended runs of a subject its new name, so that a later run replaces them.
+// rename gives the state and the ended runs of a subject its new name, so that a later run replaces them.
 func (r *record) rename(s Subject, name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.content.Reached[Subject{s.Kind, name}.key()] = r.content.Reached[s.key()]
+	delete(r.content.Reached, s.key())
 	r.content.Runs = slices.DeleteFunc(r.content.Runs, func(h api.Hook) bool { return h.Kind == s.Kind && h.Name == name })
 	for i, h := range r.content.Runs {
 		if h.Kind == s.Kind && h.Name == s.Name && !h.Running {

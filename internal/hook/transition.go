@@ -50,6 +50,16 @@ func (t *transitions) note(now Present) (changed bool) {
 	return changed
 }
 
+func (t *transitions) rename(from, to Subject) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if last, ok := t.all[from]; ok {
+		last.Subject = to
+		t.all[to] = last
+		delete(t.all, from)
+	}
+}
+
 // Transitions returns the latest transition of each instance, by name.
 func (h *Hooks) Transitions() []Transition {
 	h.transitions.mu.Lock()

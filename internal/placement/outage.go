@@ -18,10 +18,11 @@ func outage(instances []state.Instance, c *config.Config, faults map[string][]st
 	if len(faults) == 0 {
 		return out
 	}
+	faults = byClusterName(faults, instances, c)
 	known := byName(instances)
 	groups := make(map[string]string) // vrrp_sync_group, by instance
-	for _, in := range c.Instances {
-		groups[in.Name] = in.SyncGroup
+	for name, own := range c.InstancesFor(instances) {
+		groups[name] = own.SyncGroup
 	}
 	in := make(map[string]bool) // sync groups in fault
 	for name, texts := range faults {
@@ -48,6 +49,18 @@ func outage(instances []state.Instance, c *config.Config, faults map[string][]st
 	}
 	if rest == 0 || out.Addresses == 0 {
 		return policy.Outage{}
+	}
+	return out
+}
+
+// byClusterName moves the faults of an instance that the file has renamed to its name in the cluster.
+func byClusterName(faults map[string][]string, instances []state.Instance, c *config.Config) map[string][]string {
+	out := maps.Clone(faults)
+	for name, own := range c.InstancesFor(instances) {
+		if name != own.Name && indexInstance(instances, own.Name) < 0 {
+			out[name] = slices.Concat(faults[own.Name], faults[name])
+			delete(out, own.Name)
+		}
 	}
 	return out
 }

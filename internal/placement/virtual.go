@@ -102,10 +102,7 @@ func vmacNames(at Placement, instances []state.Instance, c *config.Config) []str
 	if at.Address.VMAC != "" {
 		of.Prefix = c.Global.VMACAddrPrefix
 	}
-	for _, in := range c.Instances {
-		if in.Name != at.Instance {
-			continue
-		}
+	if in := c.InstancesFor(instances)[at.Instance]; in != nil {
 		of = cmp.Or(in.VMAC, of)
 		for _, a := range in.Addresses {
 			if a.VMAC != nil && a.Prefix.Addr() == at.Address.Prefix.Addr() {

@@ -100,12 +100,15 @@ func TestVirtualMACNames(t *testing.T) {
 		c := read(t, "global_defs {\nvmac_addr_prefix a\n}\nvrrp_instance V {\ninterface eth0\nvirtual_router_id 51\n"+lines+"\n}")
 		instances := []state.Instance{InstanceOf(c.Instances[0])}
 		links := []vip.Link{{Name: "eth0", Up: true}, {Name: "eth1", Up: true}}
-		got := make(map[VirtualMAC]string)
-		for key, names := range virtualOf(Resolve(instances, c, links, nil), instances, c) {
-			got[key] = names[0]
-		}
-		if !maps.Equal(got, want) {
-			t.Errorf("%q: got %v, want %v", lines, got, want)
+		for _, inCluster := range []string{"V", "renamed"} {
+			instances[0].Name = inCluster
+			got := make(map[VirtualMAC]string)
+			for key, names := range virtualOf(Resolve(instances, c, links, nil), instances, c) {
+				got[key] = names[0]
+			}
+			if !maps.Equal(got, want) {
+				t.Errorf("%q as %s: got %v, want %v", lines, inCluster, got, want)
+			}
 		}
 	}
 }

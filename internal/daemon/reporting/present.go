@@ -86,13 +86,16 @@ func (c view) present(in *config.Instance, p *hook.Present, v api.VirtualRouter,
 	if !ok {
 		return false
 	}
+	for _, a := range shared.Addresses {
+		p.Addresses = append(p.Addresses, a.Prefix)
+	}
 	g := shared.group
 	if g == nil {
-		return true // its group has not begun here
+		return true // its group has not begun here; the hooks recognise a renamed instance by the addresses
 	}
 	kept := make([]vip.AddressStatus, 0, len(shared.Addresses))
 	for _, a := range shared.Addresses {
-		p.Addresses, kept = append(p.Addresses, a.Prefix), append(kept, g.kept[a.Prefix.Addr()]...)
+		kept = append(kept, g.kept[a.Prefix.Addr()]...)
 	}
 	for _, k := range kept {
 		// A link-local one may be there on several links.

@@ -94,7 +94,11 @@ func named(listeners []tcpport.Listener, file *config.Config) []tcpport.Listener
 // namedFor returns the ports that the file names for some instances.
 func namedFor(instances []state.Instance, file *config.Config) (numbers []uint16) {
 	for _, own := range file.Instances {
-		if len(own.KnockPorts) > 0 && slices.ContainsFunc(instances, func(in state.Instance) bool { return in.Name == own.Name }) {
+		if len(own.KnockPorts) == 0 {
+			continue
+		}
+		inCluster := own.NameIn(instances)
+		if slices.ContainsFunc(instances, func(in state.Instance) bool { return in.Name == own.Name || in.Name == inCluster }) {
 			numbers = append(numbers, own.KnockPorts...)
 		}
 	}
