@@ -59,6 +59,8 @@ type round struct {
 	plugged bool
 	// overdue means that some group misses its heartbeats, or stands in.
 	overdue bool
+	// hindered means that Hindrance forbids standing in. It is read only in an episode.
+	hindered bool
 }
 
 // quiet counts the groups that miss their heartbeats.
@@ -193,6 +195,7 @@ func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
 	e.reach = e.reach.resume(paused, replugged || gatewayIsBack)
 	e.last = r
 	base, carrierSuffices := l.assess(r)
+	r.hindered = l.Hindrance() != nil
 	posts := map[uint32]post{}
 	// A peer that is cut off must soon learn whether this node has the gateway.
 	urgent := l.peer.has(cutOff) && l.hearsPeer(r) && !e.isCutOff(r)

@@ -98,7 +98,10 @@ func (w *Watcher) sideLinksAnswer(ctx context.Context, peer string) bool {
 
 // runningLinks returns the links that have addresses and a carrier.
 func (w *Watcher) runningLinks() (names []string) {
-	targets := w.targets()
+	var targets []Target
+	for _, owner := range w.owners() { // in any order, which saves asking for their roles
+		targets = append(targets, owner.Targets()...)
+	}
 	for _, l := range w.cfg.Links() {
 		if l.Running && slices.ContainsFunc(targets, func(t Target) bool { return t.Link == l.Name }) {
 			names = append(names, l.Name)

@@ -83,9 +83,9 @@ func (l *loop) sightOf(r round, g watched, s sight, seen []sighting) sight {
 	// A group without addresses needs a lease only on its leader, which would otherwise step down.
 	needsLease := len(g.targets) > 0 || v.Leading && !v.Serves
 	missesOwner := v.Quiet() || v.Bound <= 0
-	mayTake := missesOwner && needsLease && l.Hindrance() == nil
+	mayTake := missesOwner && needsLease && !r.hindered
 	s.fit = role.Fit && (s.leased || mayTake)
-	s.able = len(g.targets) > 0 && l.Hindrance() == nil
+	s.able = len(g.targets) > 0 && !r.hindered
 	if l.hearsPeer(r) {
 		s.peer = l.peer.posts[keyOf(g.id)]
 	}
