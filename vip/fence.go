@@ -27,17 +27,11 @@ func (k *Keeper) fence(now time.Duration) time.Duration {
 	}
 	links := make(map[netip.Addr]int, len(k.loop.fenced))
 	k.mu.Lock()
-	copied := map[netip.Addr]bool{}
-	for _, l := range k.mirror.links {
-		for _, a := range l.others {
-			copied[a.Prefix.Addr()] = true
-		}
-	}
 	for _, h := range k.holdings {
 		for _, a := range h.fenced {
 			// The frames of a virtual MAC address pass its parent too. A link-local address is not the parent's.
 			ip, l := a.Prefix.Addr(), k.mirror.link(a.Carrier())
-			if l != nil && !h.ended && (!copied[ip] || k.unguarded(l, ip) == "") && (a.Base == "" || !isLinkLocal(ip)) {
+			if l != nil && !h.ended && (k.mirror.foreign[ip] == 0 || k.unguarded(l, ip) == "") && (a.Base == "" || !isLinkLocal(ip)) {
 				links[guardAddr(ip, l.Index)] = l.Index
 			}
 		}

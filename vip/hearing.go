@@ -114,7 +114,9 @@ func (h *Hearing) Settling() string {
 	defer h.mu.Unlock()
 	settled := map[string]bool{}
 	for _, l := range h.links {
-		settled[l.Name] = !h.follows(l) || l.Running && (l.heard || h.now()-l.since >= Settle)
+		if _, asked := h.ask[l.Name]; asked {
+			settled[l.Name] = !h.follows(l) || l.Running && (l.heard || h.now()-l.since >= Settle)
+		}
 	}
 	var names []string
 	for name, ask := range h.ask {

@@ -13,6 +13,8 @@ import (
 type mirror struct {
 	links  map[int]*mirrorLink
 	byName map[string]int
+	// foreign counts the copies of each address in the others of all links.
+	foreign map[netip.Addr]int
 }
 
 type mirrorLink struct {
@@ -34,7 +36,7 @@ func newMirrorLink() *mirrorLink {
 }
 
 func newMirror(links []Link) *mirror {
-	m := &mirror{links: map[int]*mirrorLink{}, byName: map[string]int{}}
+	m := &mirror{links: map[int]*mirrorLink{}, byName: map[string]int{}, foreign: map[netip.Addr]int{}}
 	for _, l := range links {
 		m.setLink(l)
 		for _, a := range l.Addresses {
@@ -63,6 +65,9 @@ func (m *mirror) apply(e Event) (changed, reannounce bool) {
 	case LinkRemoved:
 		if l := m.links[e.Link.Index]; l != nil {
 			delete(m.links, e.Link.Index)
+			for _, a := range l.others {
+				m.dropForeign(a.Prefix.Addr())
+			}
 			if m.byName[l.Name] == e.Link.Index {
 				delete(m.byName, l.Name)
 			}
@@ -130,6 +135,7 @@ func (m *mirror) add(link int, a KernelAddress) {
 	l.addrs[a.Prefix.Addr()] = append(l.addrs[a.Prefix.Addr()], a)
 	if a.Protocol != AddrProtocol {
 		l.others = append(l.others, a)
+		m.foreign[a.Prefix.Addr()]++
 		l.version = versions.Add(1)
 	}
 	if a.Prefix.Addr().Is4() {
@@ -158,7 +164,14 @@ func (m *mirror) remove(link int, p netip.Prefix) {
 	delete(l.order, p)
 	if slices.ContainsFunc(l.others, is) {
 		l.others = slices.DeleteFunc(l.others, is)
+		m.dropForeign(p.Addr())
 		l.version = versions.Add(1)
+	}
+}
+
+func (m *mirror) dropForeign(ip netip.Addr) {
+	if m.foreign[ip]--; m.foreign[ip] == 0 {
+		delete(m.foreign, ip)
 	}
 }
 

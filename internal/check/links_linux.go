@@ -45,10 +45,10 @@ func (NetlinkLinks) Watch(ctx context.Context, report func(up map[string]bool)) 
 		case err != nil: // the kernel sends no such message
 		case m.Header.Type == unix.RTM_DELLINK:
 			delete(table, link.Attrs().Index)
-		default:
-			table.set(link)
+			update()
+		case table.set(link):
+			update()
 		}
-		update()
 	}, unix.RTNLGRP_LINK)
 }
 
@@ -73,10 +73,12 @@ type namedLink struct {
 	up   bool
 }
 
-func (t linkTable) set(l netlink.Link) {
+func (t linkTable) set(l netlink.Link) (changed bool) {
 	const up = unix.IFF_UP | unix.IFF_RUNNING
 	a := l.Attrs()
+	was := t[a.Index]
 	t[a.Index] = namedLink{a.Name, a.RawFlags&up == up}
+	return t[a.Index] != was
 }
 
 func (t linkTable) byName() map[string]bool {

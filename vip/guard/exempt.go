@@ -42,14 +42,7 @@ func (g *Guard) Admit(services []netip.AddrPort) error {
 }
 
 // learnMACs tells the mechanism which frames are this node's. It also retries an Admit that has failed.
-func (g *Guard) learnMACs(links []netlink.Link) error {
-	own := make(map[[6]byte]bool, len(links))
-	own[[6]byte{}] = true // the loopback's, which netlink does not report
-	for _, l := range links {
-		if mac := l.Attrs().HardwareAddr; len(mac) == 6 {
-			own[[6]byte(mac)] = true
-		}
-	}
+func (g *Guard) learnMACs(own map[[6]byte]bool) error {
 	g.arming.Lock()
 	defer g.arming.Unlock()
 	g.fences.exempt.ownMACs = own

@@ -1,9 +1,11 @@
 package guard
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
+	"net"
 	"slices"
 	"sync"
 	"syscall"
@@ -33,6 +35,8 @@ var everything = scope{relist: true, verify: true}
 type linkView struct {
 	links    []netlink.Link // by index; nil after a failure
 	listedAt time.Duration
+	// macs is the result of ownMACs, or nil if that may have changed. The map is never changed.
+	macs map[[6]byte]bool
 }
 
 // update returns the present links. An event only names the link to read, so a late one cannot bring back an old state.
@@ -40,7 +44,7 @@ func (v *linkView) update(h *netlink.Handle, s scope, now time.Duration) (_ []ne
 	pollDue := s.verify && now-v.listedAt >= nldump.PollPause(len(v.links))
 	if s.relist || pollDue || v.links == nil || v.reread(h, s.changed) != nil {
 		v.links, err = listLinks(h)
-		v.listedAt = now
+		v.listedAt, v.macs = now, nil
 		slices.SortFunc(v.links, func(a, b netlink.Link) int { return compareIndex(a, b.Attrs().Index) })
 	}
 	return v.links, err
@@ -49,16 +53,34 @@ func (v *linkView) update(h *netlink.Handle, s scope, now time.Duration) (_ []ne
 func (v *linkView) reread(h *netlink.Handle, indexes map[int]bool) error {
 	for index := range indexes {
 		at, known := slices.BinarySearchFunc(v.links, index, compareIndex)
+		var was, is net.HardwareAddr
 		if known {
+			was = v.links[at].Attrs().HardwareAddr
 			v.links = slices.Delete(v.links, at, at+1)
 		}
 		if l, err := h.LinkByIndex(index); err == nil {
-			v.links = slices.Insert(v.links, at, l)
+			v.links, is = slices.Insert(v.links, at, l), l.Attrs().HardwareAddr
 		} else if !errors.As(err, &netlink.LinkNotFoundError{}) {
 			return err
 		}
+		if !bytes.Equal(was, is) {
+			v.macs = nil
+		}
 	}
 	return nil
+}
+
+func (v *linkView) ownMACs() map[[6]byte]bool {
+	if v.macs == nil {
+		v.macs = make(map[[6]byte]bool, len(v.links))
+		v.macs[[6]byte{}] = true // the loopback's, which netlink does not report
+		for _, l := range v.links {
+			if mac := l.Attrs().HardwareAddr; len(mac) == 6 {
+				v.macs[[6]byte(mac)] = true
+			}
+		}
+	}
+	return v.macs
 }
 
 func (v *linkView) has(index int) bool {

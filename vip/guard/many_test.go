@@ -49,6 +49,12 @@ func TestChurnIsFollowedWithoutListingAllLinks(t *testing.T) {
 			}
 			return true
 		})
+		run(t, ns, "ip", "link", "set", "a3", "address", "02:00:00:00:00:07")
+		eventually(t, "the new MAC address to be the node's own", func() bool {
+			g.arming.Lock()
+			defer g.arming.Unlock()
+			return g.fences.exempt.ownMACs[[6]byte{2, 0, 0, 0, 0, 7}]
+		})
 		if listedAt(g) != before {
 			t.Error("an event made the guard list all links")
 		}

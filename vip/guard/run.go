@@ -87,7 +87,7 @@ func (g *Guard) reconcileHere(s scope) error {
 	if err != nil {
 		return err
 	}
-	learnErr := g.learnMACs(links) // before a fence sees a device's frames
+	learnErr := g.learnMACs(g.view.ownMACs()) // before a fence sees a device's frames
 	var errs []error
 	devices, err := g.withInherited(links, selectDevices(links, g.opts.Interfaces, !g.opts.NoLocal))
 	if err != nil {

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/config"
 )
@@ -94,6 +97,18 @@ func TestRoutedAddressWithoutSubnetBeatsABridge(t *testing.T) {
 	for _, own := range [][]hostAddress{{single}, {docker, single}} {
 		if got, err := (addresses{own: own}).best(byDefault); got != single.prefix.Addr() {
 			t.Errorf("of %v it advertises %v, %v", own, got, err)
+		}
+	}
+}
+
+func TestOnlyEventsOfLinkLocalIPv6AddressesAreIgnored(t *testing.T) {
+	for event, want := range map[unix.IfAddrmsg]bool{
+		{Family: unix.AF_INET6, Scope: unix.RT_SCOPE_LINK}: true,
+		{Family: unix.AF_INET6}:                            false,
+		{Family: unix.AF_INET, Scope: unix.RT_SCOPE_LINK}:  false, // any IPv4 address can have that scope
+	} {
+		if data := (&nl.IfAddrmsg{IfAddrmsg: event}).Serialize(); isLinkLocal6(data) != want || isLinkLocal6(data[:2]) {
+			t.Errorf("%+v: want %v", event, want)
 		}
 	}
 }

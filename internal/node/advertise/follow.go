@@ -3,6 +3,7 @@ package advertise
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -23,6 +25,8 @@ const (
 	// restPerAddress is the pause after a check, per virtual address. Each virtual address causes
 	// an event when it is added or renewed, and each check lists them all.
 	restPerAddress = 500 * time.Microsecond
+	// addressesPerLink is about how many addresses cost as much to list as one link.
+	addressesPerLink = 5
 )
 
 // A Node is a cluster's member on this host.
@@ -50,6 +54,7 @@ type Follower struct {
 
 	recheck chan struct{} // holds a token when a check is requested
 	gone    time.Time     // since when the present address was found to be gone
+	pollAt  time.Time     // no poll is due before
 	failure string        // the last error logged
 }
 
@@ -78,6 +83,9 @@ func (f *Follower) Run(ctx context.Context) {
 		case <-f.recheck:
 		case <-again:
 		case <-ticks.C:
+			if time.Now().Before(f.pollAt) {
+				continue
+			}
 		case <-ctx.Done():
 			return
 		}
@@ -107,15 +115,17 @@ func (f *Follower) watch(ctx context.Context) {
 
 // follow checks the addresses once and returns when to check again, or 0.
 func (f *Follower) follow() (again time.Duration) {
-	has, err := allAddresses(f.Host)
+	all, err := nldump.Addresses(f.Host.List)
 	if err != nil {
-		f.logFailure(err)
+		f.logFailure(fmt.Errorf("list addresses: %w", err))
 		return 0
 	}
+	f.pollAt = time.Now().Add(nldump.PollPause(len(all) / addressesPerLink))
+	has := allAddresses(all)
 	f.Node.LeftAddresses(func(ip netip.Addr) bool { return has[ip] })
 	id, present, c := f.Node.Self(), f.Node.Advertise(), f.File()
 	id.Chosen = present
-	next, err := Address(f.Host, id, c, f.Node.Reached(), f.Virtual())
+	next, err := Address(listed{f.Host, all}, id, c, f.Node.Reached(), f.Virtual())
 	f.logFailure(err)
 	if err != nil || next == present {
 		f.gone = time.Time{}

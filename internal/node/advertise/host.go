@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"syscall"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/nldump"
@@ -35,6 +37,14 @@ type Host interface {
 	// SourceTowards returns the address from which the machine would reach HOST:PORT. It sends nothing.
 	SourceTowards(address string) (netip.Addr, bool)
 }
+
+// A listed is a Host whose addresses have just been read.
+type listed struct {
+	Host
+	all []netlink.Addr
+}
+
+func (l listed) List() ([]netlink.Addr, error) { return l.all, nil }
 
 // Linux is the real Host.
 type Linux struct{}
@@ -70,20 +80,29 @@ func hostAddresses(host Host) ([]hostAddress, error) {
 }
 
 // allAddresses lists all addresses of this machine, including those unfit for advertising.
-func allAddresses(host Host) (map[netip.Addr]bool, error) {
-	all, err := nldump.Addresses(host.List)
-	if err != nil {
-		return nil, fmt.Errorf("list addresses: %w", err)
-	}
+func allAddresses(all []netlink.Addr) map[netip.Addr]bool {
 	out := make(map[netip.Addr]bool, len(all))
 	for _, a := range all {
 		if ip, ok := netip.AddrFromSlice(a.IP); ok {
 			out[ip.Unmap()] = true
 		}
 	}
-	return out, nil
+	return out
 }
 
 func (Linux) Watch(ctx context.Context, changed func()) error {
-	return nlwatch.Notify(ctx, changed, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
+	return nlwatch.Follow(ctx, func() error { changed(); return nil }, func(m syscall.NetlinkMessage) {
+		if !isLinkLocal6(m.Data) {
+			changed()
+		}
+	}, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
+}
+
+// isLinkLocal6 reports whether an event is about an address that is never chosen. Each container brings one.
+func isLinkLocal6(event []byte) bool {
+	if len(event) < unix.SizeofIfAddrmsg {
+		return false
+	}
+	a := nl.DeserializeIfAddrmsg(event)
+	return a.Family == unix.AF_INET6 && a.Scope == unix.RT_SCOPE_LINK
 }
