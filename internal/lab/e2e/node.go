@@ -163,6 +163,12 @@ func (n *Node) GiveTo(user uint32) error {
 	return os.Chown(n.Dir, int(user), int(user))
 }
 
+// RunLong runs a command that has to succeed, and may take minutes.
+func (n *Node) RunLong(ctx context.Context, args ...string) error {
+	_, err := n.Host.Exec(ctx, n.args(args...)...)
+	return err
+}
+
 // RunAs runs a command as another user.
 func (n *Node) RunAs(ctx context.Context, uid, gid uint32, args ...string) (Result, error) {
 	return n.run(ctx, &syscall.Credential{Uid: uid, Gid: gid}, args...)

@@ -37,19 +37,52 @@ type port struct {
 
 // StartArrivals starts recording frames from mac.
 func (l *Lab) StartArrivals(mac net.HardwareAddr) (*Arrivals, error) {
-	from := []bpf.Instruction{
+	return l.startArrivals([]bpf.Instruction{
 		bpf.LoadAbsolute{Off: 6, Size: 4},
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: binary.BigEndian.Uint32(mac), SkipTrue: 3},
 		bpf.LoadAbsolute{Off: 10, Size: 2},
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(binary.BigEndian.Uint16(mac[4:])), SkipTrue: 1},
 		bpf.RetConstant{Val: 64},
 		bpf.RetConstant{Val: 0},
+	})
+}
+
+// StartDatagrams starts recording the UDP and VRRP packets that the nodes send straight to a host, over IPv4.
+func (l *Lab) StartDatagrams(to *Host) (*Arrivals, error) {
+	const vrrp = 112
+	mac := to.MAC(Front)
+	return l.startArrivals([]bpf.Instruction{
+		bpf.LoadAbsolute{Off: 2, Size: 4},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: binary.BigEndian.Uint32(mac[2:]), SkipTrue: 6},
+		bpf.LoadAbsolute{Off: 12, Size: 2},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.ETH_P_IP, SkipTrue: 4},
+		bpf.LoadAbsolute{Off: 23, Size: 1},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.IPPROTO_UDP, SkipTrue: 1},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: vrrp, SkipTrue: 1},
+		bpf.RetConstant{Val: 64},
+		bpf.RetConstant{Val: 0},
+	})
+}
+
+// LastBefore ends the recording and returns when the last frame before a boot time arrived.
+func (a *Arrivals) LastBefore(end time.Duration) (time.Duration, error) {
+	if _, err := a.Hosts(); err != nil {
+		return 0, err
 	}
+	for _, frame := range slices.Backward(a.all) {
+		if frame.At < end {
+			return frame.At, nil
+		}
+	}
+	return 0, errors.New("no frame was seen that early")
+}
+
+func (l *Lab) startArrivals(filter []bpf.Instruction) (*Arrivals, error) {
 	a := &Arrivals{}
 	err := l.sw.Do(func() error {
 		for _, h := range l.nodes {
 			p := &port{host: h.name}
-			fd, err := packetSocket(h.ports[Front], unix.ETH_P_ALL, from, func(fd int) (err error) {
+			fd, err := packetSocket(h.ports[Front], unix.ETH_P_ALL, filter, func(fd int) (err error) {
 				if p.rx, err = newBatch(fd); err != nil {
 					return err
 				}

@@ -21,7 +21,19 @@ type manager interface {
 const checkedURL = "http://127.0.0.1/"
 
 // byRaftvip is the quick start, or a variant of it.
-type byRaftvip struct{ three, checksURL, drains bool }
+type byRaftvip struct {
+	three, checksURL, drains bool
+	// sync is added to each fsync of the daemon.
+	sync time.Duration
+}
+
+// slowDisk is a drop-in for the unit. With --seccomp-bpf, strace stops the daemon at no other system call.
+const slowDisk = `[Service]
+SystemCallFilter=
+CapabilityBoundingSet=CAP_SYS_PTRACE
+ExecStart=
+ExecStart=strace -D -f --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_exit=%d /usr/sbin/raftvip run
+`
 
 func (r byRaftvip) name() string {
 	if r.three {
@@ -42,6 +54,13 @@ func (r byRaftvip) start(ctx context.Context, _ *netlab.Lab, machines []*netlab.
 		for _, m := range machines {
 			file := fmt.Sprintf("vrrp_instance WEB {\n virtual_ipaddress { %v/24 }\n drain_connections 20\n}\n", serviceVIP)
 			if err := m.WriteFile("/etc/raftvip/raftvip.conf", file, 0o640); err != nil {
+				return err
+			}
+		}
+	}
+	if r.sync > 0 {
+		for _, m := range machines {
+			if err := m.WriteFile("/etc/systemd/system/raftvip.service.d/disk.conf", fmt.Sprintf(slowDisk, r.sync.Microseconds()), 0o644); err != nil {
 				return err
 			}
 		}

@@ -42,6 +42,7 @@ func (b *bench) manualSteps() (out []step, err error) {
 	series(b.raftvip(pairHeartbeats[0]), b.n/2, "power")
 	pairs, pairErr := b.pairSteps()
 	out, err = append(out, pairs...), errors.Join(err, pairErr)
+	out = append(out, withTrials(b.n*3/2).reactionSteps()...)
 	out = append(out, withTrials(b.n*3/2).serviceSteps()...)
 	out = append(out, withTrials(b.n/2).pacemakerSteps()...)
 	out = append(out, b.cloudSteps()...)
@@ -67,5 +68,6 @@ func (b *bench) manualSteps() (out []step, err error) {
 	}
 
 	out = append(out, b.ownersStep(three, defaultHeartbeat, 64, max(1, b.n/4)))
-	return append(out, withTrials(b.n/4).connectionSteps()...), err
+	out = append(out, withTrials(b.n/4).connectionSteps()...)
+	return append(out, b.interfaceSteps()...), err
 }

@@ -24,6 +24,22 @@ func table(head ...string) *grid { return &grid{rows: [][]string{head}} }
 
 func (g *grid) add(cells ...string) { g.rows = append(g.rows, cells) }
 
+// parseTable reads what write has written.
+func parseTable(text string) *grid {
+	g := &grid{}
+	for line := range strings.Lines(text) {
+		if !strings.HasPrefix(line, "| ") || strings.HasPrefix(line, "| ---") {
+			continue
+		}
+		cells := strings.Split(strings.Trim(line, "|\n"), " | ")
+		for i, c := range cells {
+			cells[i] = strings.ReplaceAll(strings.TrimSpace(c), `\|`, "|")
+		}
+		g.add(cells...)
+	}
+	return g
+}
+
 // write writes the table with aligned columns, or nothing if it has no rows.
 func (g *grid) write(w io.Writer) {
 	if len(g.rows) < 2 {
@@ -88,6 +104,8 @@ no processor stood still for longer than %s ms; "all" has every trial. docs/benc
 	r.writeGaps(w)
 	r.Connections.write(w)
 	r.Service.write(w)
+	r.Reaction.write(w)
+	r.Interfaces.write(w)
 	r.Cloud.write(w)
 	r.writeElections(w)
 	r.writeNetwork(w)

@@ -30,8 +30,8 @@ func publish(file, root string) error {
 	if err := json.Unmarshal(data, &r); err != nil {
 		return fmt.Errorf("read %s: %w", file, err)
 	}
-	if !slices.Contains(r.Flags, "-manual") {
-		return fmt.Errorf("%s is not from a run with -manual", file)
+	if !r.isManual() && !r.renews("reaction") && !r.renews("interfaces") {
+		return fmt.Errorf("%s is not from a run with -manual, and has neither of the sections reaction and interfaces", file)
 	}
 	for _, page := range publishedPages {
 		path := filepath.Join(root, page)
@@ -50,12 +50,47 @@ func publish(file, root string) error {
 	return nil
 }
 
-// fill replaces the content of each block of a page.
+func (r *report) isManual() bool { return slices.Contains(r.Flags, "-manual") }
+
+// renews reports whether the report has figures for a block. The blocks of two sections name their own run, so a
+// short run can renew them alone.
+func (r *report) renews(block string) bool {
+	switch {
+	case r.isManual():
+		return true
+	case block == "reaction", block == "memory", block == "headline":
+		return len(r.Reaction.Crashes) > 0
+	}
+	return block == "interfaces" && len(r.Interfaces) > 0
+}
+
+// withRun adds the origin to a block that is not from the page's run.
+func (r *report) withRun(write func(io.Writer)) func(io.Writer) {
+	return func(w io.Writer) {
+		if write(w); !r.isManual() {
+			r.publishRun(w)
+		}
+	}
+}
+
+// renewedHeadline returns the README's table with this report's row for a killed service.
+func (r *report) renewedHeadline(old string) *grid {
+	t, row := parseTable(old), r.Reaction.headline()
+	for i := range t.rows {
+		if t.rows[i][0] == row[0] {
+			t.rows[i] = row
+		}
+	}
+	return t
+}
+
+// fill replaces the content of the blocks of a page that the report renews.
 func (r *report) fill(page string) (_ string, err error) {
 	writers := map[string]func(io.Writer){
 		"headline": r.publishHeadline, "run": r.publishRun, "failover": r.publishFailover, "moves": r.publishMoves,
 		"service": r.Service.without(servedPacemaker).table().write, "loss": r.publishLoss, "idle": r.publishIdle, "groups": r.publishGroups,
-		"connections": r.Connections.writeTables, "cloud": r.Cloud.table().write, "pacemaker": r.publishPacemaker, "stages": r.Service.writeStages,
+		"connections": r.Connections.writeTables, "cloud": r.Cloud.table().write, "pacemaker": r.publishPacemaker,
+		"reaction": r.withRun(r.Reaction.writeTables), "memory": r.Reaction.writeMemory, "interfaces": r.withRun(r.Interfaces.table().write),
 	}
 	if !block.MatchString(page) {
 		return "", errors.New("no block to fill")
@@ -66,6 +101,12 @@ func (r *report) fill(page string) (_ string, err error) {
 		if !ok {
 			err = errors.Join(err, fmt.Errorf("unknown block %q", parts[2]))
 			return old
+		}
+		if !r.renews(parts[2]) {
+			return old
+		}
+		if parts[2] == "headline" && !r.isManual() {
+			write = r.renewedHeadline(old).write
 		}
 		var b strings.Builder
 		if write(&b); b.Len() == 0 {
@@ -139,7 +180,7 @@ func (r *report) publishHeadline(w io.Writer) {
 	t := compared("")
 	t.add(r.gapRow("dead machine: power loss", "power", cell.short)...)
 	t.add(r.shortestRow()...)
-	t.add(r.serviceRow("dead service: HAProxy is killed", killed, killed+byProcessEvents)...)
+	t.add(r.Reaction.headline()...)
 	t.add(r.serviceRow("hung service: HAProxy gets SIGSTOP; keepalived checks it with curl", hung, hung+byCurl)...)
 	t.add(r.gapRow("dead daemon: kill -9", "kill", cell.short)...)
 	t.add(r.gapRow("planned move: the daemon is stopped", "term", cell.short)...)
@@ -151,7 +192,9 @@ func (r *report) publishRun(w io.Writer) {
 	overlap, judged := r.overlap()
 	fmt.Fprintf(w, "Build %s was measured on %s, on Linux %s with %d processors, %s and %s.\n", e.Commit, e.Started.UTC().Format(time.DateOnly), e.Kernel, e.CPUs, e.Go, e.Keepalived)
 	fmt.Fprintf(w, "The run took %s with the flags `%s`. The load average was %.1f at its start.\n", short(r.Took), strings.Join(r.Flags, " "), e.Load)
-	fmt.Fprintf(w, "Two raftvip nodes answered at once for %s ms in %d trials.\n", trial.Millis(overlap), judged)
+	if r.isManual() || overlap > 0 {
+		fmt.Fprintf(w, "Two raftvip nodes answered at once for %s ms in %d trials.\n", trial.Millis(overlap), judged)
+	}
 	if !r.Complete {
 		fmt.Fprintln(w, "The run was interrupted.")
 	}

@@ -27,6 +27,8 @@ type report struct {
 
 	Connections connectionResults `json:"connections,omitzero"`
 	Service     serviceResults    `json:"service,omitempty"`
+	Reaction    reactionResults   `json:"reaction,omitzero"`
+	Interfaces  interfaceResults  `json:"interfaces,omitempty"`
 	Cloud       cloudResults      `json:"cloud,omitempty"`
 
 	Gaps      []gap            `json:"gaps,omitempty"`

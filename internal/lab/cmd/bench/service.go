@@ -33,8 +33,7 @@ type serviceEvent struct {
 	Reset   int             `json:"reset"`
 	Moves   int             `json:"moves"`
 	// Stayed counts the trials in which the client failed until the end.
-	Stayed int        `json:"stayed,omitempty"`
-	Stages stageTimes `json:"stages_ns,omitzero"`
+	Stayed int `json:"stayed,omitempty"`
 	// Requests and Errors are those of wrk in the Loaded trials.
 	Loaded   int `json:"wrk_trials,omitempty"`
 	Requests int `json:"wrk_requests,omitempty"`
@@ -77,8 +76,6 @@ func (b *bench) serviceSteps() []step {
 	)
 	few := max(1, b.n/6)
 	events := serviceResults{
-		{Event: killed, command: kill, trials: b.n, lasts: brief},
-		{by: byRaftvip{three: true}, Event: killed, command: kill, trials: max(1, b.n/3), lasts: brief},
 		{Event: "is stopped", command: "systemctl stop haproxy", trials: b.n, lasts: brief},
 		{Event: "is restarted", command: "systemctl restart haproxy", trials: b.n, lasts: brief},
 		{Event: upgraded, command: upgrade, trials: few, lasts: brief},
@@ -95,7 +92,6 @@ func (b *bench) serviceSteps() []step {
 	if len(b.adverts) > 0 {
 		fast, usual := sameDetection.Advert, byKeepalived{time.Second, pgrepCheck}
 		events = append(events, serviceResults{
-			{by: byKeepalived{fast, processEvents}, Event: killed + byProcessEvents, command: kill, trials: b.n, lasts: brief},
 			{by: byKeepalived{fast, processEvents}, Event: "is stopped" + byProcessEvents, command: "systemctl stop haproxy", trials: b.n, lasts: brief},
 			// Debian's unit would restart HAProxy before this check notices.
 			{by: byKeepalived{fast, pgrepCheck}, Event: "is killed and stays down, checked by pgrep", command: kill + "; systemctl stop haproxy", trials: few, lasts: 3500 * time.Millisecond},
@@ -118,7 +114,7 @@ func (b *bench) eventSteps(section string, events serviceResults) (steps []step)
 		}
 		steps = append(steps, step{
 			section: section, name: all[0].Product + ": " + name, theirs: !all[0].ours(), takes: takes,
-			run: func(ctx context.Context) error { return b.withServedPair(ctx, all, trials) },
+			run: func(ctx context.Context) error { return b.tryEvents(ctx, all, trials) },
 		})
 	}
 	planned := func(e *serviceEvent) int { return e.trials }
@@ -162,7 +158,6 @@ func (events serviceResults) write(out io.Writer) {
 	}
 	fmt.Fprint(out, "## A tracked service\n\n")
 	events.table().write(out)
-	events.writeStages(out)
 }
 
 func (events serviceResults) without(product string) serviceResults {

@@ -14,10 +14,10 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// withServedPair runs trials on two or three machines with systemd and HAProxy.
-func (b *bench) withServedPair(ctx context.Context, events serviceResults, trials func(*serviceEvent) int) (err error) {
+// withServedMachines calls f with two or three machines with systemd and HAProxy.
+func withServedMachines(ctx context.Context, binary string, by manager, f func(*netlab.Lab, []*netlab.Machine) error) (err error) {
 	nodes := 2
-	if events[0].Product == servedThree {
+	if by.name() == servedThree {
 		nodes = 3
 	}
 	lab, err := netlab.New(ctx, netlab.Options{Nodes: nodes})
@@ -25,7 +25,7 @@ func (b *bench) withServedPair(ctx context.Context, events serviceResults, trial
 		return err
 	}
 	defer func() { err = errors.Join(err, lab.Close()) }()
-	machines, err := e2e.Boot(ctx, lab, b.binary, "deploy/raftvip.service")
+	machines, err := e2e.Boot(ctx, lab, binary, "deploy/raftvip.service")
 	if err == nil {
 		err = lab.RouteVia(ctx, lab.Client(0))
 		for _, m := range machines {
@@ -33,26 +33,28 @@ func (b *bench) withServedPair(ctx context.Context, events serviceResults, trial
 		}
 	}
 	if err == nil {
-		err = events[0].by.start(ctx, lab, machines)
+		err = by.start(ctx, lab, machines)
 	}
 	if err != nil {
 		return err
 	}
-	for _, e := range events {
-		b.plan.note("%s: %s", e.Product, e.Event)
-		for range trials(e) {
-			if err := e.try(ctx, lab, machines); err != nil {
-				return fmt.Errorf("%s: %w", e.Event, err)
+	return f(lab, machines)
+}
+
+// tryEvents runs the trials of events that share their machines.
+func (b *bench) tryEvents(ctx context.Context, events serviceResults, trials func(*serviceEvent) int) error {
+	return withServedMachines(ctx, b.binary, events[0].by, func(lab *netlab.Lab, machines []*netlab.Machine) error {
+		for _, e := range events {
+			b.plan.note("%s: %s", e.Product, e.Event)
+			for range trials(e) {
+				if err := e.try(ctx, lab, machines); err != nil {
+					return fmt.Errorf("%s: %w", e.Event, err)
+				}
+				b.plan.advance(e.lasts + time.Second)
 			}
-			b.plan.advance(e.lasts + time.Second)
 		}
-		if e.Product == servedPair && e.Event == killed {
-			if e.Stages, err = readStages(ctx, machines); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // settled returns the owner when the pair is ready for the next trial.

@@ -122,6 +122,9 @@ func (b *bench) steps() ([]step, error) {
 	if b.has("service") {
 		add(b.serviceSteps()...)
 	}
+	if b.has(reactionSection) {
+		add(b.reactionSteps()...)
+	}
 	if b.has(pacemakerSection) {
 		add(b.pacemakerSteps()...)
 	}
@@ -158,6 +161,9 @@ func (b *bench) steps() ([]step, error) {
 	}
 	if b.has("size") {
 		add(b.sizeStep(b.n))
+	}
+	if b.has(interfacesSection) {
+		add(b.interfaceSteps()...)
 	}
 	return out, nil
 }
