@@ -414,7 +414,7 @@ func (g *Guard) isClosed() bool {
 // it was left in place.
 var ErrAddressLeft = errors.New("the guard stays in place until the address is removed")
 
-// Close removes the guard from the kernel. Call it after Run has returned.
+// Close removes the guard from the kernel, but see Options.KeepIdleLinks. Call it after Run has returned.
 //
 // If an armed address is still on an interface, Close instead leaves the guard in place and shut,
 // as a crash would, for the next Open or Cleanup to find. It then returns an error that wraps
