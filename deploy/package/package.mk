@@ -103,13 +103,20 @@ package: export STAGE = bin/stage/$(PACKAGE_ARCH)/$(PROGRAM)
 package: export PACKAGE_ARCH := $(PACKAGE_ARCH)
 package: export DESCRIPTION = $(WHAT_$(PROGRAM))
 package: export PROGRAM := $(PROGRAM)
+package: NFPM_CONFIG = deploy/package/$(if $(filter raftvip,$(PROGRAM)),raftvip,driver).yaml
 package:
 	rm -rf $(STAGE)
 	GOARCH=$(PACKAGE_ARCH) $(GO_BUILD) -o bin/$(PACKAGE_ARCH)/ $(addprefix ./cmd/,$(PROGRAM) $(WITH_$(PROGRAM)))
 	umask 022 && $(MAKE) --no-print-directory install-$(PROGRAM) PREFIX=/usr DESTDIR=$(STAGE) PROGRAM_DIR=bin/$(PACKAGE_ARCH)
 	umask 022 && deploy/package/doc.sh $(PROGRAM) $(STAGE)/usr/share/doc/$(PROGRAM) $(WITH_$(PROGRAM))
 	find $(STAGE) -exec touch --no-dereference --date=@$(SOURCE_DATE_EPOCH) {} +
-	for format in $(FORMATS); do $(GO) run $(NFPM) package --config deploy/package/$(if $(filter raftvip,$(PROGRAM)),raftvip,driver).yaml --packager $$format --target $(DIST) || exit 1; done
+ifneq ($(filter deb,$(FORMATS)),)
+	$(GO) run $(NFPM) package --config $(NFPM_CONFIG) --packager deb --target $(DIST)
+endif
+ifneq ($(filter rpm,$(FORMATS)),)
+	deploy/package/rpmdocs.sh $(NFPM_CONFIG) $(STAGE) $(STAGE).rpm >$(STAGE).yaml
+	STAGE=$(STAGE).rpm $(GO) run $(NFPM) package --config $(STAGE).yaml --packager rpm --target $(DIST)
+endif
 
 # images writes a container image with all PROGRAMS, for each of ARCHES, to DIST.
 images:

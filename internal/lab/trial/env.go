@@ -30,7 +30,7 @@ func Environment(ctx context.Context, commit string) Env {
 	e := Env{Commit: commit, Started: time.Now(), CPUs: runtime.NumCPU(), Go: runtime.Version(), Kernel: "unknown"}
 	if commit == "" {
 		e.Commit = "unknown"
-		out, err := exec.CommandContext(ctx, "git", "describe", "--tags", "--always", "--dirty").Output()
+		out, err := exec.CommandContext(ctx, "git", "describe", "--exclude=*", "--always", "--dirty").Output()
 		if err == nil {
 			e.Commit = strings.TrimSpace(string(out))
 		}

@@ -1,0 +1,44 @@
+# The stages of .ci/run, each on a machine of its own.
+name: ci
+on:
+  push:
+    branches: [main]
+  pull_request:
+permissions:
+  contents: read
+jobs:
+  go:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        command: [.ci/run lint, .ci/run unit, .ci/run race, make vuln]
+    steps:
+      - uses: actions/checkout@v4
+        with: {fetch-depth: 0} # the compatibility checks read old commits
+      - uses: actions/setup-go@v5
+        with: {go-version-file: go.mod}
+      - run: ${{ matrix.command }}
+
+  # These stages need root, Debian's programs, network namespaces and cgroups.
+  debian:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container:
+      image: buildpack-deps:bookworm
+      options: --privileged --init --cgroupns=host --shm-size=2g --tmpfs /tmp:exec
+      volumes: ["/lib/modules:/lib/modules:ro"]
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [simulations, network, e2e]
+    steps:
+      - uses: actions/checkout@v4
+        with: {fetch-depth: 0} # the upgrade tests build the previous release
+      - run: git config --global --add safe.directory "$PWD"
+      - uses: actions/setup-go@v5
+        with: {go-version-file: go.mod}
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.stage != 'simulations'
+      - run: .ci/run ${{ matrix.stage }}
