@@ -115,7 +115,7 @@ package group
 //	lease outlasts the return of the vote      pair.TestVoteRestsBeforeItIsReturned
 //	peer lacks entries, term or a group's end  pair.TestReturnWaits, pair.TestCovers
 //	stance forgotten by a restart              pair.TestStanceIsSyncedBeforeUse, pair.TestStanceIsSyncedBeforeItIsTold, pair.TestFailedReturnMayBeOnDisk
-//	lease waits for the holder's disk          pair.TestLeaseDoesNotWaitForTheRecordOfAWin
+//	lease waits for the holder's disk          pair.TestLeaseStartsBeforeThirdVoteIsSaved
 //	lease of an unsaved holder that restarts   pair.TestUnsavedHolderHasLeasesThatItsSuccessorAwaits
 //	record lost                                pair.TestLostRecordDoesNotBeginAgain
 //	record restored from a snapshot            pair.TestRestoredHolderAsksItsPeerFirst, pair.TestRestoredNodeLearnsOfItsGift

@@ -10,7 +10,7 @@ services:
     restart: always
     # Compose then stops raftvip first, so the address leaves before the application does.
     depends_on: [app]
-    stop_grace_period: 45s
+    stop_grace_period: 60s
     network_mode: host
     cap_drop: [ALL]
     # Add BPF for the eBPF guard if your Docker knows it. Debian 12's refuses it.

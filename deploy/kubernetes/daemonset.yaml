@@ -30,6 +30,7 @@ spec:
       tolerations:
         - operator: Exists
       hostNetwork: true
+      terminationGracePeriodSeconds: 60
       priorityClassName: system-node-critical
       automountServiceAccountToken: false
       containers:

@@ -8,6 +8,7 @@ metadata:
     app.kubernetes.io/name: raftvip
 spec:
   hostNetwork: true
+  terminationGracePeriodSeconds: 60
   priorityClassName: system-node-critical
   automountServiceAccountToken: false
   containers:

@@ -14,14 +14,13 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
 	// pollInterval is how often the state is read without a notification.
 	pollInterval = time.Second
-	// releaseTimeout is how long drivers may take to release addresses when the daemon stops.
-	releaseTimeout = 5 * time.Second
 	// renewals is how many updates a driver gets per lease period. minRenewal is the shortest
 	// interval between them.
 	renewals   = 3
@@ -137,7 +136,7 @@ func (a *Announcers) Run(released <-chan struct{}) {
 		case <-timer.C:
 			refresh = false
 		case <-released:
-			ends, released, patience = true, nil, time.After(releaseTimeout)
+			ends, released, patience = true, nil, time.After(stopbudget.Drivers)
 		case <-patience:
 			a.Log.Warn("stopping before all announcers have released their addresses")
 			a.close()

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 )
 
 const (
@@ -33,7 +35,7 @@ func reportAborts(w io.Writer, journal bool) {
 			text = prioritized(priorityError, text)
 		}
 		exit := func() { os.Exit(128 + int(syscall.SIGABRT)) }
-		time.AfterFunc(flushTimeout, exit) // the reader of the log may hang
+		time.AfterFunc(stopbudget.Flush, exit) // the reader of the log may hang
 		_, _ = w.Write(text)
 		exit()
 	}()

@@ -8,16 +8,13 @@ import (
 	"log/slog"
 	"os"
 	"sync"
-	"time"
 
 	"github.com/coreos/go-systemd/v22/journal"
 
 	"github.com/raftvip/raftvip/internal/monitor/logid"
 	"github.com/raftvip/raftvip/internal/monitor/logqueue"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 )
-
-// flushTimeout is how long an exiting daemon waits for the reader of its log.
-const flushTimeout = 2 * time.Second
 
 // startLog starts a daemon's log on standard error. Neither the logger nor stderr ever blocks. The
 // daemon calls flush before it exits.
@@ -30,7 +27,7 @@ func startLog(level, format string) (log *slog.Logger, stderr io.Writer, flush f
 	stop := queue.Start(func(dropped int) {
 		log.Warn("log lines were dropped, because standard error was not read in time", "lines", dropped)
 	})
-	return log, queue, func() { stop(flushTimeout) }, nil
+	return log, queue, func() { stop(stopbudget.Flush) }, nil
 }
 
 // newLogger writes to w, which is the journal or not. The journal knows the time, and

@@ -11,11 +11,11 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/node/datafiles"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
 )
 
@@ -24,8 +24,6 @@ import (
 const (
 	// keptPrefix names the directories of old data. They are inside the data directory, which may be a mount point.
 	keptPrefix = "reset-"
-	// stopWithin is TimeoutStopSec of the unit.
-	stopWithin = 45 * time.Second
 )
 
 // A localDaemon says how the daemon of a node is run.
@@ -104,7 +102,7 @@ func (d localDaemon) stop(ctx context.Context) error {
 
 // putAside waits for the daemon's end, removes what it has left in the kernel, and moves its data to kept.
 func (r *reset) putAside(ctx context.Context, kept string) error {
-	ctx, cancel := context.WithTimeout(ctx, stopWithin)
+	ctx, cancel := context.WithTimeout(ctx, stopbudget.Allowed)
 	defer cancel()
 	var data *store.DataDir
 	err := waiting(r.cmd.ErrOrStderr(), func() (err error) {

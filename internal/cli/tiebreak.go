@@ -43,7 +43,7 @@ func tiebreakSetCommand(g *globals) *cobra.Command {
 		Long: `Test a tie-breaker from both nodes, turn it on, and say what the pair then survives.
 The addresses stay up. If the test fails, nothing changes.
 
-With a register, the pair survives the loss of either node, and two nodes never answer:
+With a register, the pair survives the loss of either node, and at most one node answers:
 
   ssh://USER@HOST[/DIR]              an account on any third machine
   s3://BUCKET/PREFIX                 S3 or a compatible store

@@ -15,12 +15,12 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/service"
-	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// The limits for which the stop of a service waits, and the interval at which it asks the daemon.
-const moveWithin, drainWithin, stopPoll = 2 * time.Second, 25 * time.Second, 10 * time.Millisecond
+// stopPoll is the interval at which the stop of a service asks the daemon.
+const stopPoll = 10 * time.Millisecond
 
 // longPoll replaces stopPoll while connections drain.
 const longPoll = 50 * time.Millisecond
@@ -97,29 +97,29 @@ type caller interface {
 func awaitMove(ctx context.Context, daemon caller, name string, endKeepAlives func(context.Context, string) error, talk io.Writer) {
 	began, moved, told := time.Now(), time.Now(), false
 	tellProvider := sync.OnceFunc(func() {
-		fmt.Fprintf(talk, "waiting up to %s until the cloud provider confirms the move\n", server.ProviderWithin)
+		fmt.Fprintf(talk, "waiting up to %s until the cloud provider confirms the move\n", stopbudget.Provider)
 	})
 	for ctx.Err() == nil {
 		var stop api.ServiceStop
-		bounded, cancel := context.WithTimeout(ctx, moveWithin)
+		bounded, cancel := context.WithTimeout(ctx, stopbudget.ServiceMove)
 		err := daemon.Call(bounded, api.PathServiceStop, api.ServiceStopRequest{Service: name}, &stop)
 		cancel()
 		switch waited := time.Since(began); {
 		case err != nil:
 			fmt.Fprintf(talk, "%s stops without a hand-over: %v\n", name, err)
 			return
-		case stop.Moving && waited >= moveWithin:
-			fmt.Fprintf(talk, "%s stops, although the addresses have not moved within %s\n", name, moveWithin)
+		case stop.Moving && waited >= stopbudget.ServiceMove:
+			fmt.Fprintf(talk, "%s stops, although the addresses have not moved within %s\n", name, stopbudget.ServiceMove)
 			return
-		case stop.Delivering && waited < server.ProviderWithin:
+		case stop.Delivering && waited < stopbudget.Provider:
 			tellProvider()
-		case !stop.Moving && (!stop.Draining || waited >= drainWithin):
+		case !stop.Moving && (!stop.Draining || waited >= stopbudget.Drain):
 			return
 		case stop.Moving:
 			moved = time.Now()
 		case !told && stop.Connections > 0 && time.Since(moved) >= reloadAfter:
 			told = true
-			fmt.Fprintf(talk, "waiting up to %s for the connections of %s to drain\n", drainWithin, name)
+			fmt.Fprintf(talk, "waiting up to %s for the connections of %s to drain\n", stopbudget.Drain, name)
 			if err := endKeepAlives(ctx, name); err != nil {
 				fmt.Fprintf(talk, "%s is not reloaded, so its keep-alive connections stay until then: %v\n", name, err)
 			}

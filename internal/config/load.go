@@ -11,6 +11,7 @@ import (
 	"github.com/raftvip/raftvip/internal/iproute"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/sys/qos"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 )
 
 // Options are what a configuration depends on besides its text. The hooks
@@ -120,7 +121,7 @@ func Default(hostName string) *Config {
 			DSCP:             qos.NetworkControl,
 		},
 		Startup:  Once{Timeout: 10 * time.Second},
-		Shutdown: Once{Timeout: 10 * time.Second},
+		Shutdown: Once{Timeout: stopbudget.Script},
 		Mail:     Mail{From: mail.Address{Address: "keepalived@" + hostName}, HELO: hostName, Timeout: 30 * time.Second, TLS: TLSAuto},
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/sys/tcpconn"
 )
 
@@ -33,8 +34,6 @@ type drain struct {
 	group   string
 	term    uint64 // the first in which the successor can own
 	movedAt time.Duration
-	// byDefault means that no operator has asked for the draining.
-	byDefault bool
 	// ownAtMove has the connections that this machine's programs had at the move.
 	ownAtMove map[tcpconn.Flow]bool
 	successor
@@ -213,10 +212,7 @@ func (d *drain) limit(now time.Duration) (time.Duration, error) {
 		// Its ownership loops have ended, so that group has no owner until this daemon exits.
 		return 0, errors.New("the stopping node leads a group")
 	}
-	if d.byDefault {
-		return stopBy - stopLimit + defaultStopLimit, nil
-	}
-	return stopBy, nil
+	return stopBy - stopbudget.Drain + d.stopWithin(), nil
 }
 
 // A drainPlan is one step of a drain.

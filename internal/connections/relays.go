@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/sys/tcpconn"
 	"github.com/raftvip/raftvip/vip/guard"
 )
@@ -39,6 +40,16 @@ type departure struct {
 	staying    map[netip.Addr]site
 	resetUntil map[netip.Addr]time.Duration
 	shown      api.Connections // Draining and Until
+	// byDefault means that no operator has asked for the draining.
+	byDefault bool
+}
+
+// stopWithin returns how long a stopping daemon lets the connections drain.
+func (d *departure) stopWithin() time.Duration {
+	if d.byDefault {
+		return stopbudget.DefaultDrain
+	}
+	return stopbudget.Drain
 }
 
 // groupRelays are the moves of one group. Both are set after a second move.
@@ -208,4 +219,16 @@ func (r *relays) progress(group string) (p api.DrainProgress) {
 		}
 	}
 	return p
+}
+
+// stopWithin returns the longest time of the departures that drain.
+func (r *relays) stopWithin() (longest time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, g := range r.groups {
+		if g.out != nil && !g.out.shown.Until.IsZero() {
+			longest = max(longest, g.out.stopWithin())
+		}
+	}
+	return longest
 }

@@ -11,16 +11,9 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/wait"
 )
-
-// stopLimit is how long a stopping daemon drains. The hand-over and notify_stop need the rest of the
-// unit's TimeoutStopSec.
-const stopLimit = 25 * time.Second
-
-// defaultStopLimit replaces it unless an operator has asked for draining, because a stopping daemon cannot take over
-// again. A restart takes keepalived out for as long.
-const defaultStopLimit = 3600 * time.Millisecond
 
 // A Node is this member of the cluster. Groups and members are named by their IDs.
 type Node interface {
@@ -91,20 +84,20 @@ func New(c Config) *Service {
 }
 
 // Run works until ctx ends, which must be after the last hand-over. It then waits for the connections
-// that drain, at most for stopLimit.
+// that drain, at most for stopbudget.Drain.
 func (s *Service) Run(ctx context.Context) {
 	s.tasks.Go(func() { s.shareLoop(ctx) })
 	s.receiveLoop(ctx)
 	s.mu.Lock()
-	s.stopBy = s.cfg.Now() + stopLimit
+	s.stopBy = s.cfg.Now() + stopbudget.Drain
 	s.mu.Unlock()
 	if !s.Status().Until.IsZero() {
-		s.cfg.Log.Info("stopping when the connections have drained", "limit", stopLimit)
+		s.cfg.Log.Info("stopping when the connections have drained", "limit", s.relays.stopWithin())
 	}
 	s.tasks.Wait()
 }
 
-// Finish waits until the connections of all moves have ended. It lets them drain for at most stopLimit.
+// Finish waits until the connections of all moves have ended. It lets them drain for at most stopbudget.Drain.
 func (s *Service) Finish(ctx context.Context) {
 	if s == nil {
 		return
@@ -114,11 +107,11 @@ func (s *Service) Finish(ctx context.Context) {
 		defer s.mu.Unlock()
 		s.leaveBy = to
 	}
-	limit(s.cfg.Now() + stopLimit)
+	limit(s.cfg.Now() + stopbudget.Drain)
 	defer limit(never)
 	for p := s.relays.progress(""); p.Busy && wait.Sleep(ctx, takeoverPause) == nil; p = s.relays.progress("") {
 		if p.Draining > 0 {
-			api.Progress(ctx, "waiting up to %s for the connections to drain", stopLimit)
+			api.Progress(ctx, "waiting up to %s for the connections to drain", stopbudget.Drain)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/guard"
 )
@@ -201,7 +202,7 @@ func TestDrainOverrideAppliesToOneMove(t *testing.T) {
 }
 
 func TestDrainAtShutdownIsBounded(t *testing.T) {
-	for elected, want := range map[bool]time.Duration{false: stopLimit + neighbourWait, true: takeoverPause + neighbourWait} {
+	for elected, want := range map[bool]time.Duration{false: stopbudget.Drain + neighbourWait, true: takeoverPause + neighbourWait} {
 		inWorld(t, draining, func(w *world) {
 			w.a.serve(3)
 			w.move(w.a, w.b)
@@ -220,10 +221,10 @@ func TestShutdownWaitsForDrainingUpToALimit(t *testing.T) {
 		w.move(w.a, w.b)
 		began := time.Now()
 		time.AfterFunc(time.Second, func() {
-			expect(w, "limit in the status", w.a.service.Status().Until.Sub(began).Round(time.Second), stopLimit)
+			expect(w, "limit in the status", w.a.service.Status().Until.Sub(began).Round(time.Second), stopbudget.Drain)
 		})
 		w.a.service.Finish(w.t.Context())
-		expect(w, "time to finish", time.Since(began).Round(time.Second), stopLimit)
+		expect(w, "time to finish", time.Since(began).Round(time.Second), stopbudget.Drain)
 		synctest.Wait() // the new owner tickles in a goroutine of its own
 		expect(w, "tickles", w.b.now().tickles, 3)
 	})

@@ -6,15 +6,11 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-const (
-	// stopTogether is how far apart two stops may be to count as one. A VRRP backup with the default
-	// settings waits that long after its master has resigned.
-	stopTogether = 600 * time.Millisecond
-	stopPoll     = 10 * time.Millisecond
-)
+const stopPoll = 10 * time.Millisecond
 
 // awaitStop returns when the shutdown is to begin. An owner first serves on for a moment, because all
 // daemons may be restarting at once. A hand-over would then end its connections and promote a standby for nothing.
@@ -28,7 +24,7 @@ func (d *Daemon) awaitStop(running context.Context, asked <-chan struct{}) {
 	if d.connections == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(running, stopTogether)
+	ctx, cancel := context.WithTimeout(running, stopbudget.Together)
 	defer cancel()
 	costly := slices.DeleteFunc(slices.Clone(d.runners.All()), func(r *grouprunner.Runner) bool { return !d.moveCosts(r) })
 	// While the machine shuts down, a service that is not tracked may have stopped already.
@@ -46,7 +42,7 @@ func (d *Daemon) awaitStop(running context.Context, asked <-chan struct{}) {
 // reportStop makes sure, when ctx ends, that an owner in awaitStop learns of this node's stop.
 func (d *Daemon) reportStop(ctx context.Context) {
 	<-ctx.Done()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTogether/2)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopbudget.LastReport)
 	defer cancel()
 	d.node.FlushHint(ctx)
 }

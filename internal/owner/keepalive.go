@@ -4,11 +4,13 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 )
 
 // handoverLimit exceeds the sum of a handover's timeouts, each of which is at most a promise or a
 // short constant. A handover that takes longer hangs.
-func handoverLimit(promise time.Duration) time.Duration { return 8*promise + 2*releaseWait }
+func handoverLimit(promise time.Duration) time.Duration { return 8*promise + 2*stopbudget.Release }
 
 // keepAlive reports the loop as alive while it waits for other nodes, until stop is called. It ends
 // after limit, so that the watchdog still detects a hung loop.

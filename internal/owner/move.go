@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -75,7 +76,7 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (e
 		o.cfg.Keeper.Set(vip.Wanted{Own: false, Addresses: placed.Addresses, Schedule: placed.Schedule})
 	}
 	if was == owning && !o.cfg.Silent {
-		bounded, cancel := context.WithTimeout(ctx, releaseWait)
+		bounded, cancel := context.WithTimeout(ctx, stopbudget.Release)
 		err := o.cfg.Keeper.WaitReleased(bounded)
 		cancel()
 		if err != nil {

@@ -20,13 +20,6 @@ const (
 	pollInterval = time.Second
 	// takeoverTime is about how long the Keeper needs to add and announce an address.
 	takeoverTime = 2 * time.Millisecond
-	// releaseWait limits how long a handover waits for the addresses to be deleted when no guard
-	// silences them.
-	releaseWait = 2 * time.Second
-	// shutdownSlotWait limits how long the handover at shutdown waits for the handovers of other groups.
-	shutdownSlotWait = 3 * time.Second
-	// successorWait limits how long shutdown then waits for the new owner's history entry.
-	successorWait = 500 * time.Millisecond
 )
 
 // An Owner is the loop that decides whether this node owns one group. It gives a group up in the

@@ -9,13 +9,14 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/policy/cause"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/vip"
 )
 
 // shutdownLimit limits the handover at shutdown. A long timeout means that the machines stall, and
 // giving up early would cost the clients that whole timeout.
 func shutdownLimit(timeout time.Duration) time.Duration {
-	return min(max(timeout, 500*time.Millisecond), 3*time.Second)
+	return min(max(timeout, stopbudget.MinTransfer), stopbudget.Transfer)
 }
 
 // A Successor describes the nodes that could take a group over.
@@ -55,7 +56,7 @@ func (o *Owner) shutdown() {
 	if !standing.Leading || len(s.Nodes) < 2 {
 		return
 	}
-	queued, cancel := context.WithTimeout(context.Background(), shutdownSlotWait)
+	queued, cancel := context.WithTimeout(context.Background(), stopbudget.Slot)
 	defer cancel()
 	o.slot.held = o.slot.slots.acquire(queued)
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownLimit(s.Heartbeat.Current))
@@ -105,7 +106,7 @@ func (o *Owner) handOverToAny(ctx context.Context, s *state.State) (to string, e
 // owner. Until then this voter may be needed for a majority. In addition, the daemon's clean-up
 // takes kernel locks, which containers on one machine share with the new owner.
 func (o *Owner) awaitSuccessor(ctx context.Context, name string, term uint64) {
-	ctx, cancel := context.WithTimeout(ctx, successorWait)
+	ctx, cancel := context.WithTimeout(ctx, stopbudget.Successor)
 	defer cancel()
 	for {
 		changed := o.cfg.Group.Changed()

@@ -8,14 +8,8 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/wait"
-)
-
-const (
-	// catchUpWithin limits how long a holder that stops waits for its peer to catch up.
-	catchUpWithin = 10 * time.Second
-	// confirmWithin limits how long a node that stops waits for its peer to confirm that it holds.
-	confirmWithin = 2 * time.Second
 )
 
 // Config holds the dependencies of a Keeper that come from the daemon.
@@ -202,8 +196,8 @@ func (k *Keeper) Leave(ctx context.Context) {
 	}
 	k.cfg.Log.Info("passing the third vote to the peer before stopping")
 	// The rest before a return lasts one promise.
-	if within(catchUpWithin+k.host.State().Heartbeat.Promise(), func(s Status) bool { return s.Own.Stance == Out }) {
-		within(confirmWithin, passed)
+	if within(stopbudget.PeerCatchUp+k.host.State().Heartbeat.Promise(), func(s Status) bool { return s.Own.Stance == Out }) {
+		within(stopbudget.PeerConfirm, passed)
 	}
 	if s := k.Status(); s.Active && !passed(s) {
 		k.cfg.Log.Warn("stopping without having passed the third vote to the peer", "stance", s.Own.Stance,

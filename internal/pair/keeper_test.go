@@ -173,7 +173,7 @@ func TestUnsavedHolderHasLeasesThatItsSuccessorAwaits(t *testing.T) {
 	})
 }
 
-func TestLeaseDoesNotWaitForTheRecordOfAWin(t *testing.T) {
+func TestLeaseStartsBeforeThirdVoteIsSaved(t *testing.T) {
 	inLab(t, byRegister, func(l *lab, a, b *machine) {
 		a.syncTime = 2 * aWhile
 		l.cut()

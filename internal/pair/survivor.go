@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -116,7 +117,7 @@ func (k *Keeper) Dismiss(ctx context.Context, name string) (done func(), err err
 	leads := func() bool {
 		return !slices.ContainsFunc(groups().paired, func(v View) bool { return !v.Leading || !v.OnLAN && !v.Backed })
 	}
-	if !k.poll(ctx, catchUpWithin, leads) {
+	if !k.poll(ctx, stopbudget.PeerCatchUp, leads) {
 		done()
 		return nothing, state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "this node could not take the place of %s", name)
 	}

@@ -10,14 +10,11 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-const (
-	// ProviderWithin limits each wait for a cloud provider's move. It fits into the units' TimeoutStopSec.
-	ProviderWithin = 20 * time.Second
-	providerPoll   = 50 * time.Millisecond
-)
+const providerPoll = 50 * time.Millisecond
 
 func confirmed(a api.Announcer) bool { return a.Here && !a.Settling }
 
@@ -64,9 +61,9 @@ func (srv *Server) awaitMoves(ctx context.Context, pending func(t GroupView, end
 	if all(confirmed) {
 		return true
 	}
-	srv.Log.Info("waiting until the cloud provider confirms the move", "limit", ProviderWithin)
+	srv.Log.Info("waiting until the cloud provider confirms the move", "limit", stopbudget.Provider)
 	api.Progress(ctx, "waiting until the cloud provider confirms the move")
-	ctx, cancel := context.WithTimeout(ctx, ProviderWithin)
+	ctx, cancel := context.WithTimeout(ctx, stopbudget.Provider)
 	defer cancel()
 	for !all(confirmedOrFailed) {
 		if wait.Sleep(ctx, providerPoll) != nil {

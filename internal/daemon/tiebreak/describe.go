@@ -48,9 +48,9 @@ type facts struct {
 func promiseOf(t state.Tiebreak, forwards bool) string {
 	switch {
 	case t.Mode == state.TiebreakOff:
-		return "the addresses are silent while either node is down; two nodes never answer"
+		return "the addresses are silent while either node is down; at most one node answers"
 	case t.Mode == state.TiebreakRegister:
-		return "survives the loss of either node; two nodes never answer"
+		return "survives the loss of either node; at most one node answers"
 	case t.Mode == state.TiebreakCloud:
 		return "survives the loss of either node while the provider's API works; in a split, clients reach one node, but both may have run notify_master" + seeLimits
 	case t.Gateway == state.NoGateway:
@@ -60,7 +60,7 @@ func promiseOf(t state.Tiebreak, forwards bool) string {
 	case t.Mode == state.TiebreakLAN:
 		return "survives the loss of either node; both nodes can answer if they cannot hear each other" + seeLimits
 	}
-	return "survives a clean stop of either node and the loss of the standby, but not the loss of the owner; two nodes never answer"
+	return "survives a clean stop of either node and the loss of the standby, but not the loss of the owner; at most one node answers"
 }
 
 // A description collects the problems of one api.Tiebreak.

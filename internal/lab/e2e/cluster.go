@@ -172,7 +172,7 @@ func (c *Cluster) WaitFormed(ctx context.Context) error {
 	return err
 }
 
-// waitFor is testnet.WaitFor, but a condition that is itself cut short at the end
+// waitFor is netlab.WaitFor, but a condition that is itself cut short at the end
 // does not hide what was wrong before.
 func waitFor(ctx context.Context, what string, cond func() error) error {
 	var last error

@@ -37,7 +37,7 @@ func TestPairWithARegisterSurvivesEitherLoss(t *testing.T) {
 	}
 	p.form("owner")
 	p.undisturbed(p.a, func() {
-		if out := run(t, p.b, "tiebreak", "set", sshd.Location); !strings.Contains(out, "survives the loss of either node; two nodes never answer") {
+		if out := run(t, p.b, "tiebreak", "set", sshd.Location); !strings.Contains(out, "survives the loss of either node; at most one node answers") {
 			t.Errorf("tiebreak set printed:\n%s", out)
 		}
 	})

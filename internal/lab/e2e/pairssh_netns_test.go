@@ -68,7 +68,7 @@ func TestOneCommandSetsUpAnSSHRegister(t *testing.T) {
 		}
 		return out
 	}
-	const works = "two nodes never answer"
+	const works = "at most one node answers"
 	hinted := regexp.MustCompile(`run: raftvip tiebreak set (.*)`)
 	keys := func(user string) string {
 		return string(get[[]byte](t)(os.ReadFile(filepath.Join(dir, user, ".ssh/authorized_keys"))))

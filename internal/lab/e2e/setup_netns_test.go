@@ -120,7 +120,7 @@ func newCluster(t *testing.T, s setup) *Cluster {
 	return c
 }
 
-// mustHoldP1Among is testnet.MustHoldP1 for some hosts only.
+// mustHoldP1Among is netlab.MustHoldP1 for some hosts only.
 func mustHoldP1Among(t *testing.T, p *netlab.Prober, hosts []*netlab.Host) {
 	t.Helper()
 	var answers []netlab.Answer

@@ -80,7 +80,7 @@ func inTurn(verbs ...func(*year) string) func(*soak) string {
 }
 
 func clockSteps(moveBudget time.Duration) []soakStep {
-	if runtime.GOARCH != "amd64" { // see testnet.Proc.StepClock
+	if runtime.GOARCH != "amd64" { // see netlab.Proc.StepClock
 		return nil
 	}
 	return []soakStep{

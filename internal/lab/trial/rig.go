@@ -319,7 +319,7 @@ func (r *Rig) Settle(ctx context.Context) (*netlab.Host, error) {
 // askPause is the least time between two questions to the daemons.
 const askPause = 150 * time.Millisecond
 
-// waitFor is testnet.WaitFor with fewer questions: each costs CPU time that the
+// waitFor is netlab.WaitFor with fewer questions: each costs CPU time that the
 // daemons need.
 func waitFor(ctx context.Context, within time.Duration, what string, cond func() error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, within, fmt.Errorf("not within %v", within))

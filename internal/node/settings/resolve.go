@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 )
 
 // The sources of a value, besides a line of the file.
@@ -79,7 +80,7 @@ func (n Node) Cloud() Value[string] {
 }
 
 // proxyDrain is as long as the stop of a tracked service waits for its connections.
-const proxyDrain = 25 * time.Second
+const proxyDrain = stopbudget.Drain
 
 // proxyUnit matches the services of HAProxy, HAProxy Enterprise and nginx.
 var proxyUnit = regexp.MustCompile(`^(haproxy|nginx|hapee-[0-9.]+-lb)(@.+)?$`)

@@ -102,24 +102,24 @@ var labSeq atomic.Int64
 // context bounds the building only. New needs root.
 func New(ctx context.Context, o Options) (*Lab, error) {
 	if os.Geteuid() != 0 {
-		return nil, errors.New("testnet: network namespaces need root")
+		return nil, errors.New("netlab: network namespaces need root")
 	}
 	if err := o.defaults(); err != nil {
 		return nil, err
 	}
 	if err := Sweep(); err != nil {
-		return nil, fmt.Errorf("testnet: sweep leftovers: %w", err)
+		return nil, fmt.Errorf("netlab: sweep leftovers: %w", err)
 	}
 	l := &Lab{prefix: fmt.Sprintf("%s%d-%d-", namePrefix, os.Getpid(), labSeq.Add(1)), dir: o.Dir}
 	if l.dir == "" {
 		dir, err := os.MkdirTemp("", l.prefix)
 		if err != nil {
-			return nil, fmt.Errorf("testnet: make directory for output: %w", err)
+			return nil, fmt.Errorf("netlab: make directory for output: %w", err)
 		}
 		l.dir, l.ownDir = dir, !o.KeepDir
 	}
 	if err := l.build(ctx, o); err != nil {
-		return nil, errors.Join(fmt.Errorf("testnet: build lab: %w", err), l.Close())
+		return nil, errors.Join(fmt.Errorf("netlab: build lab: %w", err), l.Close())
 	}
 	return l, nil
 }
@@ -132,7 +132,7 @@ func (o *Options) defaults() error {
 		o.Clients = 1
 	}
 	if o.Nodes < 0 || o.Nodes > maxNodes || o.Clients < 0 || o.Clients > maxClients {
-		return fmt.Errorf("testnet: %d nodes, %d clients: at most %d and %d", o.Nodes, o.Clients, maxNodes, maxClients)
+		return fmt.Errorf("netlab: %d nodes, %d clients: at most %d and %d", o.Nodes, o.Clients, maxNodes, maxClients)
 	}
 	for _, d := range []struct {
 		p *netip.Prefix
@@ -146,7 +146,7 @@ func (o *Options) defaults() error {
 			*d.p = def
 		}
 		if d.p.Addr().Is4() != def.Addr().Is4() || d.p.Addr().Is4() && d.p.Bits() > 24 || d.p.Bits() > 112 {
-			return fmt.Errorf("testnet: subnet %v: must be like %v", *d.p, def)
+			return fmt.Errorf("netlab: subnet %v: must be like %v", *d.p, def)
 		}
 		*d.p = d.p.Masked()
 	}
@@ -192,7 +192,7 @@ func (l *Lab) Close() error {
 		errs = append(errs, os.RemoveAll(l.dir))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("testnet: close lab: %w", err)
+		return fmt.Errorf("netlab: close lab: %w", err)
 	}
 	return nil
 }

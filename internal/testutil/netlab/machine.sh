@@ -65,5 +65,5 @@ cd "$root"
 pivot_root . run/outside
 umount -l /run/outside
 rmdir /run/outside
-exec env -i container=testnet PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
+exec env -i container=netlab PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
 	/lib/systemd/systemd --unit=multi-user.target </dev/null

@@ -13,7 +13,7 @@ func (l *Lab) SpanningTree(ctx context.Context, n Network, delay time.Duration) 
 	_, err := l.sw.Exec(ctx, "ip", "link", "set", fmt.Sprintf("br%d", int(n)), "type", "bridge",
 		"stp_state", "1", "forward_delay", fmt.Sprint(int(delay/(10*time.Millisecond))))
 	if err != nil {
-		return fmt.Errorf("testnet: spanning tree on %v: %w", n, err)
+		return fmt.Errorf("netlab: spanning tree on %v: %w", n, err)
 	}
 	return nil
 }
