@@ -96,11 +96,15 @@ func mayPassLater(err error) bool {
 	return !refused || slices.Contains(passing, refusal.Code)
 }
 
-// deferred tells the operator that a refused reload will be repeated.
-func deferred(err error) error {
+// deferred tells the operator that a refused reload will be repeated. The daemon never uses force.
+func deferred(err error, forced bool) error {
 	refusal, refused := errors.AsType[*state.Refusal](err)
 	if !refused {
 		return err
 	}
-	return state.Refuse(refusal.Code, refusal.Hint, "%s; this node applies the file as soon as the cluster accepts changes", refusal.Message)
+	next := "this node applies the file as soon as the cluster accepts changes"
+	if forced {
+		next = "this node tries again without --force, so repeat the command when the cluster accepts changes"
+	}
+	return state.Refuse(refusal.Code, refusal.Hint, "%s; %s", refusal.Message, next)
 }

@@ -210,3 +210,24 @@ func TestOwnerIsNotHealthyWhileTheClusterLacksAnAddressOfItsFile(t *testing.T) {
 		w.AwaitHealthy(all...)
 	})
 }
+
+// The daemon repeats a reload that found no leader, but never with --force.
+func TestForcedReloadWithoutThePeerAsksToBeRepeated(t *testing.T) {
+	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+		all := w.Start(daemontest.File(150), daemontest.File(100))
+		w.AwaitHealthy(all...)
+		mustReload(t, all[0], onlySecond(150))
+		time.Sleep(5 * time.Second)
+		powerOn := all[0].PowerOff()
+		time.Sleep(5 * time.Second)
+		force := api.ReloadRequest{Force: true}
+		if _, err := daemontest.Call[api.ReloadResult](all[1], api.PathReload, force); !strings.Contains(fmt.Sprint(err), "repeat") {
+			t.Errorf("the answer is: %v", err)
+		}
+		powerOn()
+		time.Sleep(15 * time.Second)
+		wantEditNotInForce(t, all[1], "would undo")
+		daemontest.Must[api.ReloadResult](all[1], api.PathReload, force)
+		w.AwaitOwner(daemontest.VIP, all[0])
+	})
+}

@@ -49,7 +49,7 @@ func (d *Daemon) Reload(ctx context.Context, in api.ReloadRequest) (api.ReloadRe
 		err = d.apply(ctx, plan)
 		if err != nil && in.Stage == "" && mayPassLater(err) {
 			d.file.Defer(plan.Reading)
-			err = deferred(err)
+			err = deferred(err, in.Force)
 		}
 	}
 	if err != nil {

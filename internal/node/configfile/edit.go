@@ -86,8 +86,6 @@ func (f *File) NotInForce() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case f.refused != nil && f.edit.obstacle != "":
-		return f.edit.obstacle
 	case f.refused != nil, !f.drift.ahead.Load():
 		return f.refusedLocked()
 	case len(f.pending) > 0:

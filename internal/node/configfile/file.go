@@ -279,6 +279,8 @@ func (f *File) refusedLocked() string {
 	switch {
 	case f.refused == nil:
 		return ""
+	case f.edit.obstacle != "": // the daemon has tried again since
+		return f.edit.obstacle
 	case f.fallback != "":
 		return f.fallback + ". The file: " + f.refused.Error()
 	}
