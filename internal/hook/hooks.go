@@ -14,14 +14,8 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/wait"
-)
-
-const (
-	// stopGrace is how long a running command may continue after the daemon begins to stop.
-	stopGrace = 4 * time.Second
-	// stopWithin bounds the commands of notify_stop, and what they wait for.
-	stopWithin = 12 * time.Second
 )
 
 // Config has the inputs of the hooks.
@@ -96,7 +90,7 @@ func (h *Hooks) Runs() []api.Hook {
 
 // Run follows the state of the instances until ctx ends. Then it waits for released, which is
 // closed when this node has released all addresses. It returns when notify_stop has run, or after
-// stopWithin.
+// stopbudget.Hooks.
 func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 	// Work continues after ctx ends: first the running commands, then the stop notifications.
 	ordinary, cut := context.WithCancel(context.WithoutCancel(ctx))
@@ -126,8 +120,8 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 	}
 	h.order.stop()
 	<-released
-	defer time.AfterFunc(stopGrace, cut).Stop()
-	defer time.AfterFunc(stopWithin, end).Stop()
+	defer time.AfterFunc(stopbudget.RunningHook, cut).Stop()
+	defer time.AfterFunc(stopbudget.Hooks, end).Stop()
 	h.stop()
 	h.running.Wait()
 	for _, p := range h.pipes {

@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -246,7 +247,7 @@ func TestShutdownRunsNotifyStopWithinALimit(t *testing.T) {
 		close(b.released)
 		begin := time.Now()
 		<-b.ended
-		if took := time.Since(begin); took != stopWithin {
+		if took := time.Since(begin); took != stopbudget.Hooks {
 			t.Errorf("it took %v", took)
 		}
 		b.want("0s A master", "6s A stop")

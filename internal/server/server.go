@@ -60,6 +60,24 @@ type File interface {
 	Sources() []backup.File
 }
 
+// NoFile is the File of a witness, which has no configuration file.
+type NoFile struct{}
+
+// Config implements File.
+func (NoFile) Config() *config.Config { return &config.Config{} }
+
+// Status implements File.
+func (NoFile) Status() api.Config { return api.Config{} }
+
+// OnDisk implements File.
+func (NoFile) OnDisk() *doctor.File { return nil }
+
+// Filed implements File.
+func (NoFile) Filed() placement.Filed { return placement.Filed{} }
+
+// Sources implements File.
+func (NoFile) Sources() []backup.File { return nil }
+
 // Observers are the parts that follow ownership.
 type Observers interface {
 	// HookRuns returns the last run of each hook.

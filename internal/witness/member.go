@@ -19,7 +19,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/raftvip/raftvip/cluster"
-	"github.com/raftvip/raftvip/cluster/backup"
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
@@ -27,12 +26,10 @@ import (
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
 	nodes "github.com/raftvip/raftvip/internal/daemon/member"
-	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/pki"
-	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -207,7 +204,7 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	branch.Know(r.Node.IsMemberAt)
 	branch.FollowNames(r.Node.ServerNames)
 	r.Serve(server.Config{
-		Host: server.Linux{}, Daemon: idleDaemon{r.groupViews}, File: noFile{}, Reports: r, Checks: noChecks,
+		Host: server.Linux{}, Daemon: idleDaemon{r.groupViews}, File: server.NoFile{}, Reports: r, Checks: noChecks,
 		Program: m.program, Started: m.started, Log: m.log,
 	})
 	told, err := json.Marshal(health.NodeReport{GroupReport: health.GroupReport{Check: noChecks.Report()}, Program: m.program})
@@ -431,12 +428,3 @@ func (idleDaemon) Leave()                       {} // the process serves other c
 func (idleDaemon) Reload(context.Context, api.ReloadRequest) (api.ReloadResult, error) {
 	return api.ReloadResult{}, errors.New("a witness has no configuration file")
 }
-
-// noFile is the server.File of a witness, which has no configuration file.
-type noFile struct{}
-
-func (noFile) Config() *config.Config { return &config.Config{} }
-func (noFile) Status() api.Config     { return api.Config{} }
-func (noFile) OnDisk() *doctor.File   { return nil }
-func (noFile) Filed() placement.Filed { return placement.Filed{} }
-func (noFile) Sources() []backup.File { return nil }
