@@ -26,13 +26,19 @@ PACKAGES_deploy  := $(PACKAGES_interop) systemd man-db prometheus chromium fonts
 PACKAGES_deploy  += haproxy podman crun busybox-static redis-server
 PACKAGES_recipes := $(PACKAGES_deploy) nginx dnsmasq bind9-dnsutils patroni python3-etcd debootstrap ipvsadm wrk
 PACKAGES_bench   := $(PACKAGES_netns) keepalived systemd haproxy wrk strace pacemaker pacemaker-cli-utils corosync resource-agents dbus
-PACKAGES_all     := $(PACKAGES_race) $(PACKAGES_deploy) spin qemu-system-x86 cpio kmod xz-utils
+# The stages of CI, besides race.
+PACKAGES_lint    := git
+PACKAGES_unit    := git
+PACKAGES_simulations := $(PACKAGES_race) $(PACKAGES_netns) spin qemu-system-x86 cpio kmod xz-utils
+PACKAGES_network := $(PACKAGES_deploy)
+PACKAGES_e2e     := $(PACKAGES_deploy)
+PACKAGES_all     := $(PACKAGES_simulations) $(PACKAGES_deploy)
 PACKAGES_nightly := $(PACKAGES_all) $(PACKAGES_recipes) $(PACKAGES_bench) lintian rpm awscli neutron-server exabgp qemu-system-arm ansible-core python3-apt
 PACKAGES_nightly += ovn-central ovn-host openvswitch-switch ethtool
 # cloud-init needs these. cloud-init itself is not installed: see bin/cloud-init.deb.
 PACKAGES_nightly += python3-configobj python3-jsonpatch python3-jsonschema python3-netifaces python3-oauthlib python3-requests python3-serial python3-yaml
 FOR              ?= all
-PACKAGES          = $(or $(PACKAGES_$(FOR)),$(error FOR=$(FOR): must be race, netns, interop, deploy, recipes, bench, all or nightly))
+PACKAGES          = $(sort $(foreach f,$(FOR),$(or $(PACKAGES_$(f)),$(error FOR=$(f): must be netns, interop, deploy, recipes, bench, all, nightly or a stage of .ci/all))))
 
 # Nothing of the machine or the folder is in what is built.
 GO_BUILD = CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -tags grpcnotrace -ldflags "-s -w -X main.version=$(VERSION) -X github.com/raftvip/raftvip/internal/sys/buildinfo.commit=$(COMMIT)"
@@ -124,8 +130,9 @@ LAB     = $(filter-out %/compat,$(shell $(GO) list ./internal/lab/...))
 
 # test needs only Go. With -short, a scenario has one seed and one setting, and the longest are left out.
 # Many tests only wait, so more packages run at once than there are processors.
+# BESIDE_FULL=1 omits the packages that test-full runs.
 test:
-	@$(GO) test -short -vet=off -p 6 $(PRODUCT)
+	@$(GO) test -short -vet=off -p 6 $(filter-out $(if $(BESIDE_FULL),$(shell $(GO) list $(SIZED) $(UNRACED:%=./%))),$(PRODUCT))
 
 # GOTEST is go test that also fails on a skip, unless -allow-skip accepts the reason.
 GOTEST = $(GO) run ./internal/lab/cmd/gotest
@@ -156,7 +163,7 @@ PRIVILEGED = $(addprefix ./,$(sort $(dir $(shell grep -rlE 'RAFTVIP_NETNS|netlab
 E2E_DIR   := ./internal/lab/e2e/
 # PARALLEL is how many end-to-end tests run at once. Each is a few daemons and a prober that wakes
 # every millisecond.
-PARALLEL  ?= 5
+PARALLEL  ?= $(shell echo $$(($$(nproc) * 5 / 2)))
 AS_ROOT    = RAFTVIP_NETNS=1 RAFTVIP_SUITES=$(SUITES) $(GOTEST) -allow-skip 'is in another suite|only as a child|cannot end the hook for others' -- \
 	-count=1 -vet=off -timeout 40m
 
