@@ -22,7 +22,10 @@ func TestExt4Full(t *testing.T) {
 
 // Unlike ext4, a full XFS cannot create an empty file.
 func TestXFSFull(t *testing.T) {
-	smallest := func(t *testing.T, n *Node) { loopDisk(t, n, "xfs", "300M") }
+	smallest := func(t *testing.T, n *Node) {
+		loopDisk(t, n, "xfs", "300M")
+		n.Socket = n.Dir + ".sock" // as in /run, it is not on that disk
+	}
 	for _, tiebreak := range []string{"lan", "register", "witness"} {
 		t.Run(tiebreak, func(t *testing.T) { newDiskPair(t, tiebreak, pairSetup{}, smallest).workOnFullDisks(10) })
 	}

@@ -58,7 +58,7 @@ func TestMigrationCaseOfACheckThatStopsKeepalived(t *testing.T) {
 	f.says(lb2, "{ raftvip status || true; }", "raftvip migrate")
 	f.says(lb2, "raftvip migrate --dry-run", "SNMP")
 	f.refuses(lb2, "raftvip migrate", "systemctl stop keepalived", "--keep-name", "--force")
-	f.says(lb1, joinCommand.FindString(f.run(lb2, "raftvip migrate --keep-name")), "The migration is complete")
+	f.says(lb1, joinCommand.FindString(f.run(lb2, "raftvip migrate --keep-name"))+" --keep-name", "The migration is complete")
 	f.says(lb2, play, "failed=0")
 	f.waitOwner(documentedVIP, lb1)
 	f.unnoticed("the failover", documentedVIP, func() {
