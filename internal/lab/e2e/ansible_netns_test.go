@@ -74,3 +74,30 @@ func TestAnsibleRoleBuildsAClusterIdempotently(t *testing.T) {
 	c.run(c.machines[1], "raftvip set | grep -c '# raftvip set' | grep -x 3")
 	c.changesNothing(settings)
 }
+
+func TestAnsibleRoleRefusesAVariableWithoutEffect(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	const ownFile = `raftvip_config: "vrrp_instance V { track_script { used } }", `
+	hosts := map[string]struct{ variables, refusal string }{
+		"services": {ownFile + "raftvip_services: [haproxy]", "track_service"},
+		"priority": {ownFile + "raftvip_priority: 150", "raftvip_priority"},
+		"unused":   {ownFile + "raftvip_checks: {use: {script: /bin/true}}", "track_script"},
+		"string":   {"raftvip_vips: [192.0.2.10/24], raftvip_services: haproxy", "must be lists"},
+		"settings": {"raftvip_settings: {drain: 30s}", "the same on all hosts"},
+		"used":     {ownFile + "raftvip_checks: {used: {script: /bin/true}}", ""},
+		"witness":  {"raftvip_witness: true, raftvip_services: [haproxy]", ""},
+	}
+	for name, host := range hosts {
+		t.Run(name, func(t *testing.T) {
+			const inventory = "raftvip: {hosts: {lb1: {}, lb2: {%s}}, vars: {raftvip_package_file: a.deb, raftvip_secret: %q}}"
+			dir := t.TempDir()
+			testutil.WriteFile(t, filepath.Join(dir, "hosts.yml"), fmt.Sprintf(inventory, host.variables, strings.Repeat("a", 64)), 0o644)
+			// No host can be reached, so a play with good variables ends at its first change.
+			out := get[string](t)(shell(t.Context(), repository, `! ansible-playbook --inventory "$HOME/hosts.yml" deploy/ansible/site.yml`,
+				"HOME="+dir, "LC_ALL=C.UTF-8", "ANSIBLE_SSH_EXECUTABLE=/bin/false"))
+			if began := strings.Contains(out, "Copy the package"); began != (host.refusal == "") || !strings.Contains(out, host.refusal) {
+				t.Errorf("want the refusal %q:\n%s", host.refusal, out)
+			}
+		})
+	}
+}

@@ -51,6 +51,15 @@
         - raftvip_turn == inventory_hostname
         - raftvip_reload.stdout is search('takes effect when the daemon is started again')
 
+    - name: Check that the node has the role of the inventory
+      ansible.builtin.assert:
+        that: (member.role == 'witness') == raftvip_witness | bool
+        fail_msg: this node has joined as a {{ member.role }}; to change raftvip_witness, run "raftvip reset" on it, and repeat the play
+        quiet: true
+      vars:
+        status: "{{ raftvip_status.stdout | from_json }}"
+        member: "{{ status.nodes | selectattr('id', 'eq', status.node.id) | first }}"
+
     - name: Apply the cluster's settings
       ansible.builtin.import_tasks: settings.yml
       when: raftvip_settings | length > 0 and inventory_hostname == ansible_play_batch | first

@@ -13,6 +13,8 @@
 - name: Bring the cluster to the state of the inventory
   any_errors_fatal: true
   block:
+    - name: Refuse a variable that would have no effect
+      ansible.builtin.import_tasks: effect.yml
     - name: Install
       ansible.builtin.import_tasks: install.yml
     - name: Configure
