@@ -24,6 +24,8 @@ type VirtualRouter struct {
 	Continuing bool   `json:"-"`
 	// MasterDown is the longest silence of LastMaster before this node takes over. It is for the history.
 	MasterDown time.Duration `json:"-"`
+	// Preempting is set while LastMaster still serves with a lower priority, which a backup does not take for its Master.
+	Preempting bool `json:"-"`
 	// Losses counts how often the instance stopped being master on this node. Claims counts how
 	// often it heard another master of lower priority while it was master.
 	Losses uint64 `json:"losses"`
@@ -41,7 +43,7 @@ type VirtualRouter struct {
 	Destinations []netip.Addr `json:"destinations,omitempty"`
 	// Master is the VRRP master, if that is another router.
 	Master *VRRPMaster `json:"master,omitempty"`
-	// LastMaster is the last other router that a hybrid instance has heard as master since the daemon started.
+	// LastMaster is the last master that a hybrid instance has heard, if that is a router outside the cluster.
 	LastMaster *VRRPMaster `json:"last_master,omitempty"`
 	// Sent and NotSent count advertisements, once for each destination.
 	Sent    uint64 `json:"sent"`

@@ -90,6 +90,7 @@ type takeover struct {
 	term  uint64
 	// took is when ownership began, and arrived is when the addresses were up.
 	took, arrived time.Duration
+	now           time.Time // by the wall clock
 	// before is the previous owner. If that is this node, stopped says why it stopped owning.
 	before  period
 	stopped string
@@ -146,6 +147,10 @@ func (t takeover) summarize() summary {
 	recordedNoOwner := recorded && last.To == ""
 	leaseRegained := known && t.before.id == t.self && heard.Term <= t.before.term
 	anotherLedBefore := heard.NodeID != "" && heard.NodeID != t.self && heard.Term < t.term
+	// A node that has restarted has only the time of the release, by another machine's clock.
+	if released := recordedNoOwner && cause.Of(last.Reason) != cause.Other; released && !known {
+		a.gap = max(t.now.Sub(last.At), 0)
+	}
 	switch {
 	case t.standIn:
 		a.reason = cause.StandIn.Text() + ": the peer did not respond, and did not serve"

@@ -65,6 +65,10 @@ func TestHistoryEntryExplainsAMove(t *testing.T) {
 			in.before, in.heard = period{"id2", 8, up - 11*time.Second}, heard("id2", 8, 4*ms)
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "fault of lb2"}, up-3*ms
 		}), "", "fault of lb2", 11 * time.Second, 11*time.Second - 270*ms},
+		{"a restarted node takes over after a time without an owner", with(members(moved(8, "lb2", "")), func(in *takeover) {
+			last := &in.state.Moves[0]
+			last.Reason, in.now = "fault of lb2", last.At.Add(6*time.Second)
+		}), "", "election after a restart of lb1", 6 * time.Second, 0},
 		{"handed over by a leader that did not own: the gap is the owner's", with(members(moved(7, "", "lb3")), func(in *takeover) {
 			in.before, in.heard = period{"id3", 7, up - 35*time.Second}, heard("id2", 8, 4*ms)
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "fault of lb2: eth0 is down"}, up-85*ms

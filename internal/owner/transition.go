@@ -130,7 +130,7 @@ func (o *Owner) explain(s *state.State, term uint64) summary {
 	t := takeover{
 		state: s, group: o.cfg.Name, self: o.cfg.Members.Self().NodeID, term: term, took: o.periods.began, arrived: o.periods.upAt,
 		before: o.periods.previous, stopped: o.periods.stopReason, release: r, releasedAt: now - ago, heard: o.cfg.Group.HeardLeaders(),
-		lease: lease.Length(s.Heartbeat.Counted()), standIn: o.standIn.took,
+		lease: lease.Length(s.Heartbeat.Counted()), standIn: o.standIn.took, now: time.Now(),
 	}
 	if o.cfg.Loss != nil {
 		t.loss = o.cfg.Loss()

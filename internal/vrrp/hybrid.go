@@ -117,8 +117,6 @@ type virtualRouter struct {
 	// mastered is the last time that another member was known to be master, or 0. A virtual router
 	// that has just started to listen has no other way to know.
 	mastered time.Duration
-	// lastOther is the last other router that was master, or nil. It is only for display.
-	lastOther *vrrpnet.Speaker
 
 	speaks bool // the cluster has it speak VRRP
 	fault  string
@@ -457,9 +455,6 @@ func (h *Hybrid) observe(p *virtualRouter) (master bool, other string) {
 		p.slot.Mastered(m)
 	}
 	if st.Other != nil {
-		if st.Other.Priority > 0 { // otherwise it resigns
-			p.lastOther = st.Other
-		}
 		other = fmt.Sprintf("%s with priority %d", st.Other.Addr, st.Other.Priority)
 	}
 	if st.Announcements > p.claims {

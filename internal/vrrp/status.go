@@ -36,10 +36,12 @@ func (h *Hybrid) Status(names map[netip.Addr]string) []api.VirtualRouter {
 func (p *virtualRouter) status(names map[netip.Addr]string) api.VirtualRouter {
 	v := api.VirtualRouter{Instance: p.name, Mode: string(config.VRRPHybrid), State: "fault", Why: p.last.why, Guarantee: hybridGuarantee}
 	if p.speaker != nil {
-		describeSpeaker(&v, p.settings, p.speaker.Status(), names)
+		st := p.speaker.Status()
+		describeSpeaker(&v, p.settings, st, names)
 		v.Up, v.Losses = p.last.up && p.slot.Permitted(), p.slot.Checkpoint().Losses
-		if o := p.lastOther; o != nil {
-			v.LastMaster = describeMaster(o, names)
+		if o := st.LastHeard; o.Addr.IsValid() && names[o.Addr] == "" {
+			v.LastMaster = describeMaster(&o, names)
+			v.Preempting = st.State == vrrpcompat.Backup && o.Priority < st.Priority && boottime.Now()-o.HeardAt < 2*o.Interval
 			v.MasterDown = time.Duration(p.settings.machine.DownTimerAdverts)*o.Interval + time.Duration(256-v.Priority)*o.Interval/256
 		}
 		v.Period, v.Continuing = p.tenure.ended, p.tenure.held && !v.Up && p.succeeds

@@ -111,6 +111,9 @@ func (r *Router) receiveAll() {
 		if a, ok := r.check(now, d); ok {
 			before := r.outlook()
 			actions := r.m.Receive(now, a, d.Source)
+			if a.Priority != vrrpcompat.PriorityLeaving {
+				r.stat.LastHeard = Speaker{Addr: d.Source.WithZone(""), Priority: a.Priority, Interval: a.Interval, HeardAt: now}
+			}
 			if after := r.outlook(); after != before {
 				r.notify()
 			}

@@ -29,6 +29,9 @@ type Status struct {
 	Willing bool
 	// Other is the other router that is master, if any is known.
 	Other *Speaker
+	// LastHeard is the sender of the last valid advertisement with a priority above 0, or zero. Unlike Other, it
+	// includes a master that this router preempts. Changed does not report it.
+	LastHeard Speaker
 	// Duplicate is a cluster member that also advertises while this node is entitled, or nil.
 	Duplicate *Duplicate
 

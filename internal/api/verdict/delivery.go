@@ -24,7 +24,7 @@ func pendingMoves(j *judge) {
 				kind, meanwhile = moveUnconfirmed, "it has accepted the move, but its network may need some seconds more"
 			case holder.Name == "":
 				kind, meanwhile = moveUnconfirmed, "no earlier holder is known"
-			case holder.Name == n.Name, a.ByProvider && holder.Alive && !slices.ContainsFunc(holder.Services, hasEnded):
+			case holder.Name == n.Name, stillAnswers(a, holder):
 				kind, meanwhile = moveUnconfirmed, "it last delivered to "+holder.Name+", which still answers"
 			}
 			j.Add(kind, n.Name, "not verified: %s has not confirmed the move of %s to %s; %s", a.Announcer, firstOf(a), n.Name, meanwhile).Groups = groups
@@ -32,9 +32,24 @@ func pendingMoves(j *judge) {
 	}
 }
 
+// stillAnswers reports whether an earlier holder serves the clients that the provider sends to it.
+func stillAnswers(a api.Announcer, holder api.Node) bool {
+	return a.ByProvider && holder.Alive && !slices.ContainsFunc(holder.Services, hasEnded)
+}
+
+// servedByPredecessor reports whether no client of a group reaches its owner yet, because an earlier holder serves them.
+func (j *judge) servedByPredecessor(g api.Group) bool {
+	elsewhere := func(address api.Address) bool {
+		return slices.ContainsFunc(j.member(g.Owner).Announcers, func(a api.Announcer) bool {
+			return a.Instance == address.Instance && !a.Here && a.Confirmed.Node != g.Owner && stillAnswers(a, j.member(a.Confirmed.Node))
+		})
+	}
+	return len(g.Addresses) > 0 && !slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return !elsewhere(a) })
+}
+
 // hasEnded is false for a service whose stop waits for the move.
 func hasEnded(s api.Service) bool {
-	waits := s.Cause == "" || s.Cause == api.ServiceStopped || s.Cause == api.ServiceShutDown
+	waits := s.Cause == "" || s.AwaitsMove()
 	return s.State == api.ServiceDown && !waits
 }
 

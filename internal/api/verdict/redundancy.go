@@ -100,7 +100,7 @@ func (j *judge) besideVRRP() string {
 	switch {
 	case slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Owner == "" }): // a worse problem says that
 	case some(func(v api.VirtualRouter) bool { return !v.Up && v.Master == nil }) >= 0:
-		return "this node is no VRRP master, and hears none; "
+		return "this node is still a VRRP backup, and follows no master; "
 	case silent >= 0:
 		return fmt.Sprintf("%s, and the preferred VRRP router %s has fallen silent, so it may not take over; ", j.serving(), j.VRRP[silent].LastMaster.Address)
 	case some(func(v api.VirtualRouter) bool { return v.Up }) >= 0:

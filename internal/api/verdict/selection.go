@@ -40,6 +40,18 @@ func (j *judge) selectorsIn(g api.Group, node string) (terms []check.Term) {
 	return terms
 }
 
+// withMissingRole adds the check that keeps a running node from owning to the reason why a group has no owner.
+func (j *judge) withMissingRole(g api.Group, why string) string {
+	for _, n := range j.Nodes {
+		for _, t := range j.selectorsIn(g, n.Name) {
+			if name := t.Kind + " " + t.Name; n.Alive && t.Failing() && !strings.Contains(why, name) {
+				return fmt.Sprintf("%s; %s fails on %s", why, name, n.Name)
+			}
+		}
+	}
+	return why
+}
+
 // passesEverywhere reports whether a check selects each of several nodes.
 func (j *judge) passesEverywhere(g api.Group, name string) bool {
 	passes := func(t check.Term) bool { return t.Name == name && t.Known && !t.Failing() }

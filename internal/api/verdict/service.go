@@ -35,7 +35,7 @@ func ownership(j *judge) {
 	groups, names := j.unowned(leaderless)
 	for i, g := range groups {
 		unserved := slices.DeleteFunc(slices.Clone(g.Addresses), func(a api.Address) bool { return j.otherMaster(a.Instance) != "" })
-		why, group := j.unlessFenced(g.Why), names[i]
+		why, group := j.withMissingRole(g, j.unlessFenced(g.Why)), names[i]
 		switch {
 		case len(g.Addresses) == 0 && !leaderless:
 		case len(g.Addresses) == 0:

@@ -36,7 +36,7 @@ func trackedServices(j *judge) {
 
 func (j *judge) judgeService(g api.Group, node string, s api.Service) {
 	kind, where := serviceDown, node
-	if node == g.Owner {
+	if node == g.Owner && !j.servedByPredecessor(g) {
 		kind, where = ownerServiceDown, "the owner "+node
 	}
 	text, fix := fmt.Sprintf("service %s is down on %s", s.Name, where), "on "+node+", run: systemctl enable --now "+s.Name
@@ -57,7 +57,7 @@ func (j *judge) judgeService(g api.Group, node string, s api.Service) {
 		text = fmt.Sprintf("service %s hangs on %s: its processes are stopped or frozen", s.Name, where)
 		fix = fmt.Sprintf("on %s, end any debugger, and run: systemctl thaw %s; systemctl kill --signal CONT %[2]s", node, s.Name)
 	case s.Cause == api.ServiceCrashed: // "start" does nothing if the unit has stayed active
-		text, fix = text+": it crashed or failed to start", fmt.Sprintf("on %s, see why with journalctl -n 30 -u %s, and correct that; then run: systemctl restart %[2]s", node, s.Name)
+		text, fix = text+": it crashed or failed to start", fmt.Sprintf(`on %s, correct what "journalctl -n 30 -u %s" shows; then run: systemctl restart %[2]s`, node, s.Name)
 	case s.Cause == api.ServiceShutDown, s.Cause == api.ServiceStarting, s.Cause == api.ServiceRestarted: // no command helps
 		text, fix = text+": it "+s.Cause.Phrase(), ""
 	case s.Cause != "":

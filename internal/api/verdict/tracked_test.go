@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -33,5 +34,13 @@ func TestRestartingServiceGetsNoHint(t *testing.T) {
 	j.judgeService(api.Group{}, "lb1", api.Service{Name: "haproxy", State: api.ServiceDown, Cause: api.ServiceRestarted})
 	if len(j.List) != 1 || j.List[0].Fix != "" {
 		t.Errorf("the problems are %+v", j.List)
+	}
+}
+
+func TestFailedServiceLeadsToItsJournal(t *testing.T) {
+	j := judge{Status: &api.Status{}}
+	j.judgeService(api.Group{}, "lb1", api.Service{Name: "haproxy", State: api.ServiceDown, Cause: api.ServiceCrashed})
+	if p := j.List[0]; !strings.Contains(p.Text, "failed to start") || !strings.Contains(p.Fix, "journalctl -n 30 -u haproxy") {
+		t.Errorf("the problem is %v", p)
 	}
 }

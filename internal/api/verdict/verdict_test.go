@@ -232,6 +232,12 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"move-unfinished", 0, "outage: not verified", announcer(0, api.Announcer{Wanted: true, ByAPI: true, Confirmed: api.Confirmed{Node: "lb2"}})},
 		{"move-unconfirmed", 0, "degraded: not verified", announcer(0, api.Announcer{Wanted: true, ByAPI: true, ByProvider: true, Confirmed: api.Confirmed{Node: "lb2"}})},
 		{"move-unconfirmed", 0, "degraded: not verified", announcer(0, api.Announcer{Wanted: true, ByAPI: true, Here: true, Settling: true})},
+		{"move-unconfirmed service-down", 0, "degraded: not verified", all(
+			announcer(0, api.Announcer{Wanted: true, ByAPI: true, ByProvider: true, Confirmed: api.Confirmed{Node: "lb2"}}),
+			func(s status) {
+				s.Groups[0].Nodes[0].Services = []api.Service{{Name: "haproxy", State: api.ServiceDown}}
+			})},
+		{"no-owner", 5, "outage: no node serves 192.0.2.10: WHY; script chk fails on lb1", all(nobody, selecting, func(s status) { term(s, 0).OK = false })},
 		{"delivered-elsewhere", 8, "outage: the network delivers the addresses of web to i-2, not to the owner lb1", announcer(0, api.Announcer{Wanted: true, Holder: "i-2"})},
 	} {
 		st := healthy()

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -64,9 +66,10 @@ const (
 	untrackedFault blindSpot = "A fault that no check or tracked service shows"
 	passesEarly    blindSpot = "An application that passes its check before it serves"
 	secondLink     blindSpot = "A second link that stops forwarding"
+	unwitnessed    blindSpot = "The length of a gap in which the next owner's daemon did not run"
 )
 
-var blindSpots = []blindSpot{untrackedFault, passesEarly, secondLink}
+var blindSpots = []blindSpot{untrackedFault, passesEarly, secondLink, unwitnessed}
 
 type blindPeriod struct {
 	period
@@ -172,10 +175,23 @@ func (a account) understatedGaps(node string) (all []untruth) {
 			continue
 		}
 		if stated := a.statedWithin(near, a.history[node]); stated < gap.length()/2 {
-			all = append(all, untruth{gap, fmt.Sprintf("an understated gap: no service %v, but the history of %s accounts for %v", gap, node, stated), a.blindSpotIn(gap)})
+			u := untruth{gap, fmt.Sprintf("an understated gap: no service %v, but the history of %s accounts for %v", gap, node, stated), a.blindSpotIn(gap)}
+			if slices.ContainsFunc(a.history[node], func(m api.Move) bool { return a.isUnwitnessed(m, near) }) {
+				u.excuse = unwitnessed
+			}
+			all = append(all, u)
 		}
 	}
 	return all
+}
+
+// noDaemon is the verdict of a node whose daemon does not answer, as "status --check" has it.
+var noDaemon = api.Health{State: api.Unknown, Reason: "the daemon does not answer"}
+
+// isUnwitnessed reports whether a move within a period rightly calls its gap unknown.
+func (a account) isUnwitnessed(m api.Move, p period) bool {
+	wasDown := slices.ContainsFunc(a.verdicts[m.To], func(v saidVerdict) bool { return v.meets(p) && v.Reason == noDaemon.Reason })
+	return wasDown && m.From != "" && m.Gap == 0 && p.has(m.At.Sub(a.began))
 }
 
 // statedWithin returns how much of a period the figures of a history cover.
@@ -286,6 +302,15 @@ func TestJudgeOfStatusAndHistory(t *testing.T) {
 		var tally truthTally
 		if got := fmt.Sprint(tally.judge(a)); !strings.Contains(got, c.want) || tally.excused != c.excused*time.Second {
 			t.Errorf("%s: got %q with %v excused, want %q", c.name, got, tally.excused, c.want)
+		}
+	}
+}
+
+func TestManualListsEveryExcuseOfTheJudge(t *testing.T) {
+	page := string(get[[]byte](t)(os.ReadFile(filepath.Join(repository, "docs/monitoring.md"))))
+	for _, spot := range blindSpots {
+		if !strings.Contains(page, "| "+string(spot)+" |") {
+			t.Errorf("docs/monitoring.md has no row for %q", spot)
 		}
 	}
 }

@@ -106,8 +106,8 @@ func (d closingDialer) DialContext(ctx context.Context, network, address string)
 func (w *truthWatch) sample(m *netlab.Machine) {
 	asked := time.Since(w.began)
 	st, err := askDaemon[api.Status](w.ctx, m, api.PathStatus)
-	if err != nil { // as "status --check" has it
-		st.Health = api.Health{State: api.Unknown, Reason: "the daemon does not answer"}
+	if err != nil {
+		st.Health = noDaemon
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

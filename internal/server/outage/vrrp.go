@@ -27,6 +27,9 @@ func vrrpMove(s *state.State, group, self string, routers []api.VirtualRouter) (
 	var masters, clauses []string
 	var gap time.Duration
 	for _, v := range routers {
+		if v.Preempting {
+			v.Master = v.LastMaster
+		}
 		master, clause := self, fmt.Sprintf("%s is the master of %s with priority %d", self, v.Instance, v.Priority)
 		switch last := v.LastMaster; {
 		case !v.Up && (v.Master == nil || v.Master.Node != ""): // a move is under way
