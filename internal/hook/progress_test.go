@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 func TestFailureOfATakeoverStandsUntilARunSucceeds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(_ string, run int) (time.Duration, int) {
 			return 2 * time.Second, map[int]int{0: exitTempFail, 1: exitTempFail}[run]
 		})
@@ -32,7 +32,7 @@ func TestFailureOfATakeoverStandsUntilARunSucceeds(t *testing.T) {
 }
 
 func TestHookThatIsTheServiceEndsItsAlarm(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(string, int) (time.Duration, int) { return hangs, 0 })
 		defer b.end()
 		b.is(Master, 1, 2*outdatedAfter)
