@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/announce"
@@ -105,6 +106,10 @@ func obstacle(mode state.TiebreakMode, file *config.Config, instances []state.In
 		return nil
 	}
 	index := file.Index()
+	asksForGuard := func(by config.Announcer) bool {
+		fencing := file.CloudOf(by).Fencing
+		return fencing == config.FencingFast || fencing == config.FencingStrict
+	}
 	for _, in := range instances {
 		for _, a := range in.Addresses {
 			ip := a.Prefix.Addr()
@@ -114,6 +119,8 @@ func obstacle(mode state.TiebreakMode, file *config.Config, instances []state.In
 			case mode == state.TiebreakLAN, by == config.ByProvider:
 			case file.SelectsWriter():
 				return errors.New("--require or selects_owner marks a single writer, which needs a register")
+			case slices.ContainsFunc(index.Announcers(in.Name, ip, a.Dev), asksForGuard):
+				return errors.New("fencing fast or strict marks a single writer, which needs a register")
 			default:
 				return fmt.Errorf("%s has neither --cloud nor a cloud block with fencing provider", ip)
 			}

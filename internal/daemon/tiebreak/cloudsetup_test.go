@@ -47,3 +47,26 @@ func TestCloudWarnsOfAHookUntilTheFileNamesTheFencing(t *testing.T) {
 		})
 	}
 }
+
+func TestServerOnATranslatedAddressIsAnOutage(t *testing.T) {
+	inCloud(t, daemontest.File(100), func(p cloudPair) {
+		for _, m := range p.Machines {
+			m.Units.Listen("haproxy", 80)
+			m.Units.Bind("haproxy", daemontest.VIP)
+		}
+		p.track("haproxy")
+		p.says(p.b, api.Healthy, "")
+		p.set(state.SetCommand{Cloud: new("aws elastic_ip eipalloc-1")})
+		time.Sleep(20 * time.Second)
+		p.says(p.b, api.Outage, "listens only on")
+		p.a.Units.Bind("haproxy", netip.IPv4Unspecified())
+		time.Sleep(10 * time.Second)
+		p.says(p.a, api.Degraded, "listens only on")
+	})
+}
+
+func TestSingleWriterInTheCloudIsNotToldToDropItsGuard(t *testing.T) {
+	inCloud(t, "cloud aws {\n driver aws\n fencing fast\n}\n"+daemontest.File(100), func(p cloudPair) {
+		p.says(p.a, api.Degraded, "marks a single writer, which needs a register")
+	})
+}

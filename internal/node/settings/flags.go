@@ -85,7 +85,7 @@ var Flags = []Flag{{
 	named: func(c state.SetCommand) bool { return c.Cloud != nil },
 	text:  func(s state.Settings) string { return s.Cloud },
 	effect: func(string) string {
-		return "a database or other single writer also needs --require and a register (docs/cloud/README.md)"
+		return "a database or other single writer also needs fencing fast or --require, and a register (docs/cloud/README.md)"
 	},
 }}
 

@@ -1,6 +1,7 @@
 package daemontest
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"net/netip"
@@ -15,6 +16,9 @@ import (
 func (u *Units) Listen(name string, ports ...uint16) {
 	u.change(name, func(s *unit) { s.ports = ports })
 }
+
+// Bind limits the ports of a service to one address.
+func (u *Units) Bind(name string, ip netip.Addr) { u.change(name, func(s *unit) { s.bound = ip }) }
 
 // Freeze stops a service's process, or continues it.
 func (u *Units) Freeze(name string, frozen bool) { u.change(name, func(s *unit) { s.frozen = frozen }) }
@@ -56,7 +60,7 @@ func (u *Units) Listeners() (all []tcpport.Listener, _ error) {
 	defer u.mu.Unlock()
 	for _, s := range u.all {
 		for _, port := range s.ports {
-			l := tcpport.Listener{Addr: netip.AddrPortFrom(netip.IPv4Unspecified(), port), Cgroup: s.cgroup, Backlog: 128}
+			l := tcpport.Listener{Addr: netip.AddrPortFrom(cmp.Or(s.bound, netip.IPv4Unspecified()), port), Cgroup: s.cgroup, Backlog: 128}
 			if s.busy {
 				l.Queued = 1
 			}

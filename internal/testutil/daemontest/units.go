@@ -28,6 +28,7 @@ type unit struct {
 	marker                   time.Time
 	cgroup                   uint64
 	ports                    []uint16
+	bound                    netip.Addr
 	// kills counts the ends of all processes that the kernel has reported.
 	kills int
 }
