@@ -158,7 +158,14 @@ func (a account) missedMoves(node string) (all []untruth) {
 	unused := slices.Clone(a.history[node])
 	for _, seen := range a.arrivals {
 		due := period{max(seen.at-entryLeads, -entryLags), seen.at + entryLags}
-		if i := slices.IndexFunc(unused, func(m api.Move) bool { return m.To == seen.machine && due.has(m.At.Sub(a.began)) }); i >= 0 {
+		explains := func(m api.Move) bool {
+			after := func(seconds float64) time.Duration {
+				return m.At.Sub(a.began) + time.Duration(seconds*float64(time.Second))
+			}
+			takenBack := m.Outage && m.From == seen.machine && strings.Contains(m.Reason, " delivers ") && due.has(after(m.Gap))
+			return takenBack || m.To == seen.machine && (due.has(after(0)) || due.has(after(m.Delivery)))
+		}
+		if i := slices.IndexFunc(unused, explains); i >= 0 {
 			unused = slices.Delete(unused, i, i+1)
 			continue
 		}

@@ -1,0 +1,127 @@
+//go:build nightly
+
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+// TestCloudCaseRedisKeepsAcknowledgedWrites types the recipe with the changes of its section on clouds.
+func TestCloudCaseRedisKeepsAcknowledgedWrites(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	binary(t)
+	t.Parallel()
+	const page = "docs/recipes/redis.md"
+	fencing := string(regexp.MustCompile(`(?m)^ +fencing \w+$`).Find(get[[]byte](t)(os.ReadFile(filepath.Join(repository, page)))))
+	var d day
+	client := new(redisClient)
+	d.site = newSite(t, recipe{
+		page: page, service: "redis-server", network: d.connectToCloud, redundant: redisReplicates,
+		client: func(s *site) appClient {
+			for _, m := range s.pair {
+				must(t, d.cloud.Equip(m, binary(t), fencing))
+			}
+			s.serveRegister()
+			client.host = s.lab.Client(0)
+			return client
+		},
+		edit: func(_ *site, command string) string {
+			return strings.NewReplacer("cat >"+ownFile, "cat >>"+ownFile, "192.0.2.10/24", "192.0.2.10 --cloud aws",
+				"--token-file - --now", "--token-file - --now && raftvip tiebreak set exec:lab").Replace(command)
+		},
+	}, byRaftvip)
+	for _, work := range []string{"systemctl restart raftvip", "raftvip transfer", "raftvip drain && raftvip undrain"} {
+		d.findRoles()
+		client.writeDuring(func() {
+			d.run(d.first, work)
+			d.awaitWhole()
+		})
+		stored, lost := get[string](t)(client.send("KEYS *")), 0
+		for _, key := range client.written {
+			if !strings.Contains(stored, key.name) {
+				lost++
+			}
+		}
+		if t.Logf("%s: %d of %d acknowledged writes are lost", work, lost, len(client.written)); lost > 0 {
+			t.Fail()
+		}
+		client.written = nil
+	}
+}
+
+// serveRegister runs a store on the first client, and adds it to the machines' files as exec:lab.
+func (s *site) serveRegister() {
+	var cells sync.Map
+	server := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/create" {
+			_, exists := cells.LoadOrStore(r.FormValue("cell"), r.FormValue("value"))
+			fmt.Fprintln(w, map[bool]string{false: "created", true: "exists"}[exists])
+		} else if value, found := cells.Load(r.FormValue("cell")); found {
+			fmt.Fprintln(w, "found", value)
+		} else {
+			fmt.Fprintln(w, "absent")
+		}
+	})}
+	var ln net.Listener
+	host := s.lab.Client(0)
+	must(s.t, host.Do(func() (err error) { ln, err = net.Listen("tcp", host.Addr4(netlab.Front).String()+":0"); return err }))
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Serve(ln) }) // until Close
+	s.t.Cleanup(func() { _ = server.Close(); serving.Wait() })
+	script := fmt.Sprintf(`exec curl -sf --noproxy '*' --data-urlencode "cell=$2" --data-urlencode "value=$3" "http://%v/$1"`, ln.Addr())
+	for _, m := range s.pair {
+		must(s.t, m.WriteFile("/usr/sbin/lab-register", "#!/bin/sh\n"+script+"\n", 0o755))
+		s.run(m, `printf 'raft {\n register {\n command lab /usr/sbin/lab-register root\n }\n}\n' >>`+ownFile)
+	}
+}
+
+func (c *redisClient) writeDuring(work func()) {
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	done := make(chan struct{})
+	defer close(done)
+	writing.Go(func() {
+		for {
+			select {
+			case <-time.After(10 * time.Millisecond):
+				_ = c.request() // only acknowledged writes count
+			case <-done:
+				return
+			}
+		}
+	})
+	time.Sleep(operatorsPause)
+	work()
+}
+
+// The copy on lo lets a server bind the address, but does not exist yet at boot.
+func TestCloudCaseServerBoundToTheAddress(t *testing.T) {
+	f := newCloudFleet(t)
+	c, lb1 := f.moveInto(CloudOptions{Provider: "aws", VIP: privateVIP, Delay: cloudDelay, Bits: 24}), f.machines[0]
+	g := f.guide("docs/cloud/aws.md")
+	g.next()
+	g.take() // TestAWSPage types the failover
+	f.prints(lb1, "raftvip status --check", "RAFTVIP OK")
+	for _, m := range f.machines {
+		f.run(m, "sysctl net.ipv4.ip_nonlocal_bind=0 && sed -i 's/bind .*:80.*/bind "+privateVIP.String()+":80/' /etc/haproxy/haproxy.cfg && systemctl restart haproxy")
+	}
+	const warning = "ip_nonlocal_bind"
+	f.prints(lb1, "raftvip status", warning)
+	f.prints(lb1, "raftvip doctor || true", warning+" is 0, and a service")
+	f.run(lb1, "sysctl net.ipv4.ip_nonlocal_bind=1 && ! raftvip status | grep "+warning)
+
+	f.run(lb1, "raftvip leave")
+	c.reaches(t, f.machines[1].Host)
+	f.prints(lb1, "ip address show lo | grep "+privateVIP.String()+" || echo no copy", "no copy")
+}
