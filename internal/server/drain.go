@@ -46,19 +46,24 @@ func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Don
 }
 
 // awaitProviderAfter reports whether the provider delivers to the successors of a drained node. Until then that
-// node serves, even if its successor has given up. Only a forced drain needs no successor.
+// node serves, even if its successor has given up. Only a forced drain and a node in fault need no successor.
 func (srv *Server) awaitProviderAfter(ctx context.Context, in api.DrainRequest) bool {
 	return srv.awaitMoves(ctx, func(t GroupView, ended func(api.Announcer) bool) bool {
 		switch concerned := in.Group == "" || in.Group == t.Name || in.Group == t.ID; {
 		case !concerned:
 			return false
-		case in.Force:
+		case in.Force || srv.inFault(t, in.Node):
 			return srv.awaitsProvider(t, ended)
 		}
 		s := srv.Node.State()
 		leadsDrained := s.Drained(s.Nodes[t.Group.Standing().LeaderID], t.ID) // its report may still claim the addresses
 		return srv.undelivered(t, func(a api.Announcer) bool { return !leadsDrained && ended(a) })
 	})
+}
+
+func (srv *Server) inFault(t GroupView, name string) bool {
+	node, _ := srv.Node.State().NodeByName(name)
+	return slices.ContainsFunc(srv.reporting(t, srv.Reports.Seen()), func(n policy.Node) bool { return n.ID == node.ID && len(n.Faults) > 0 })
 }
 
 func (srv *Server) drain(ctx context.Context, in api.DrainRequest) (api.Done, error) {

@@ -78,3 +78,38 @@ func TestDrainSucceedsOnlyIfTheProviderHasMovedTheAddress(t *testing.T) {
 		})
 	}
 }
+
+// Maintenance may stop the application on both nodes first. No move will follow, and no client is served.
+func TestDrainOfANodeInFaultNeedsNoSuccessor(t *testing.T) {
+	inCloud(t, dt.File(100, "track_interface { backend }"), func(p cloudPair) {
+		for _, m := range []*dt.Machine{p.b, p.a} {
+			m.Tracked.Set("backend", false)
+			time.Sleep(5 * time.Second)
+		}
+		for _, m := range []*dt.Machine{p.b, p.a} {
+			if err := drainSelf(m); err != nil {
+				p.t.Error(err)
+			}
+		}
+	})
+}
+
+func TestDrainFailsWhileTheNodeStillOwns(t *testing.T) {
+	file := func(web, other int) string {
+		return "raft {\n ownership separate\n}\n" + dt.File(web) + strings.NewReplacer("WEB", "API", "51", "52", ".100", ".101").Replace(dt.File(other))
+	}
+	dt.Run(t, func(t *testing.T, w *dt.World) {
+		m, second := w.Start(file(150, 100), file(100, 150), file(90, 90)), dt.VIP.Next()
+		time.Sleep(10 * time.Second)
+		w.AwaitOwner(second, m[1])
+		_, in := m[1].Directions()
+		heal := w.Net.CutStreams(in...) // it keeps its lease, but does not learn of the drain
+		request := api.DrainRequest{Node: m[1].Name, Drained: true}
+		if done, err := dt.Call[api.Done](m[0], api.PathDrain, request); err == nil || !strings.Contains(err.Error(), "still owns") {
+			t.Errorf("%v owns, and drain says %q, %v", w.Owner(second), done.Message, err)
+		}
+		heal()
+		w.AwaitOwner(second, m[0])
+		dt.Must[api.Done](m[0], api.PathDrain, request)
+	})
+}
