@@ -85,6 +85,7 @@ func TestAnsibleRoleRefusesAVariableWithoutEffect(t *testing.T) {
 		"string":   {"raftvip_vips: [192.0.2.10/24], raftvip_services: haproxy", "must be lists"},
 		"settings": {"raftvip_settings: {drain: 30s}", "the same on all hosts"},
 		"used":     {ownFile + "raftvip_checks: {used: {script: /bin/true}}", ""},
+		"tracked":  {`raftvip_services: [haproxy], raftvip_config: "track_service { {{ raftvip_services | join(' ') }} }"`, ""},
 		"witness":  {"raftvip_witness: true, raftvip_services: [haproxy]", ""},
 	}
 	for name, host := range hosts {
@@ -99,5 +100,34 @@ func TestAnsibleRoleRefusesAVariableWithoutEffect(t *testing.T) {
 				t.Errorf("want the refusal %q:\n%s", host.refusal, out)
 			}
 		})
+	}
+}
+
+// A witness's file has no instances, so writing it would take a voter's checks and hooks away.
+func TestAnsibleRoleRefusesAChangedRoleBeforeItWrites(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	hosts := []struct {
+		role             string
+		witness, refused bool
+	}{{"voter", true, true}, {"witness", false, true}, {"voter", false, false}, {"witness", true, false}, {"nonvoter", true, false}, {"", true, false}}
+	// The play has no secret, so it ends at its first change.
+	const play = `[{hosts: all, connection: local, gather_facts: false, environment: {PATH: %q, ROLE: "{{ joined }}"},
+  tasks: [{import_role: {name: raftvip, tasks_from: configure}, vars: {raftvip_secret: "{{ undef() }}"}}]}]`
+	const status = `[ -n "$ROLE" ] && printf '{"node": {"id": "a"}, "nodes": [{"id": "a", "role": "%s"}]}' "$ROLE"`
+	dir, inventory := t.TempDir(), ""
+	for i, h := range hosts {
+		inventory += fmt.Sprintf("lb%d joined=%q raftvip_witness=%t\n", i, h.role, h.witness)
+	}
+	testutil.WriteFile(t, filepath.Join(dir, "hosts"), inventory, 0o644)
+	testutil.WriteFile(t, filepath.Join(dir, "play.yml"), fmt.Sprintf(play, dir+":/usr/bin:/bin"), 0o644)
+	testutil.WriteFile(t, filepath.Join(dir, "raftvip"), "#!/bin/sh\n"+status+"\n", 0o755)
+	out := get[string](t)(shell(t.Context(), repository, `! ansible-playbook --check --inventory "$HOME/hosts" "$HOME/play.yml"`,
+		"HOME="+dir, "LC_ALL=C.UTF-8", "ANSIBLE_ROLES_PATH=deploy/ansible/roles", "ANSIBLE_PIPELINING=1", "ANSIBLE_PYTHON_INTERPRETER=/usr/bin/python3"))
+	before, after, _ := strings.Cut(out, "Write the cluster secret")
+	for i, h := range hosts {
+		refused := regexp.MustCompile(fmt.Sprintf(`\[lb%d\].*has joined as a %s`, i, h.role)).MatchString(before)
+		if writes := strings.Contains(after, fmt.Sprintf("[lb%d]", i)); refused != h.refused || writes == h.refused {
+			t.Fatalf("lb%d, %+v:\n%s", i, h, out)
+		}
 	}
 }

@@ -1,3 +1,7 @@
+# A witness's file has no instances, so a voter must not get it.
+- name: Check the role
+  ansible.builtin.import_tasks: role.yml
+
 - name: Write the cluster secret
   ansible.builtin.copy:
     content: "{{ raftvip_secret | trim }}\n"
@@ -51,14 +55,8 @@
         - raftvip_turn == inventory_hostname
         - raftvip_reload.stdout is search('takes effect when the daemon is started again')
 
-    - name: Check that the node has the role of the inventory
-      ansible.builtin.assert:
-        that: (member.role == 'witness') == raftvip_witness | bool
-        fail_msg: this node has joined as a {{ member.role }}; to change raftvip_witness, run "raftvip reset" on it, and repeat the play
-        quiet: true
-      vars:
-        status: "{{ raftvip_status.stdout | from_json }}"
-        member: "{{ status.nodes | selectattr('id', 'eq', status.node.id) | first }}"
+    - name: Check the role again, in case the daemon was stopped
+      ansible.builtin.import_tasks: role.yml
 
     - name: Apply the cluster's settings
       ansible.builtin.import_tasks: settings.yml

@@ -12,7 +12,7 @@
   block:
     - name: Check the services
       ansible.builtin.assert:
-        that: not raftvip_services
+        that: not raftvip_services or raftvip_services is subset(raftvip_config | regex_findall('track_service[^{]*[{]([^}]*)') | join(' ') | split)
         fail_msg: raftvip_services needs raftvip_vips; write a track_service block into each instance of raftvip_config instead
         quiet: true
     - name: Check the priority
