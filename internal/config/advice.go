@@ -40,7 +40,7 @@ func (l *loader) adviseCommand(c command) {
 	if bytes.HasPrefix(text, []byte("#!")) {
 		lines += "\n" + string(text)
 	}
-	if command := actsOnKeepalived(lines); command != "" {
+	if command := l.actsOnKeepalived(lines); command != "" {
 		l.warnf(pos, "%s %s: acts on keepalived (%s), which no longer owns the addresses: use raftvip drain and raftvip status, or let the check fail", keyword, shorten(argv[0]), command)
 	}
 }
@@ -105,8 +105,23 @@ func (l *loader) notExecutable(text []byte) string {
 // onKeepalived matches commands that start, stop or look for keepalived.
 var onKeepalived = regexp.MustCompile(`(?m)^[^#\n]*?\b((?:systemctl|service|rc-service|killall|pkill|pgrep|pidof)\b[^\n;|&]*\bkeepalived\b|/etc/init\.d/keepalived\b[^\n;|&]*)`)
 
-func actsOnKeepalived(text string) string {
+// onKeepalivedProcess matches those of them that the name of the service does not lead to raftvip.
+var onKeepalivedProcess = regexp.MustCompile(`(?m)^[^#\n]*?\b((?:killall|pkill|pgrep|pidof)\b[^\n;|&]*\bkeepalived\b)`)
+
+// keepsName reports whether keepalived.service is a name of raftvip's service.
+func (l *loader) keepsName() bool {
+	if l.opt.KeepsName || l.opt.Lstat == nil {
+		return l.opt.KeepsName
+	}
+	link, err := l.opt.Lstat("/etc/systemd/system/keepalived.service")
+	return err == nil && filepath.Base(link.Target) == "raftvip.service"
+}
+
+func (l *loader) actsOnKeepalived(text string) string {
 	m := onKeepalived.FindStringSubmatch(text)
+	if m != nil && l.keepsName() {
+		m = onKeepalivedProcess.FindStringSubmatch(text)
+	}
 	if m == nil {
 		return ""
 	}

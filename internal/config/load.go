@@ -30,6 +30,8 @@ type Options struct {
 	AllVRRP bool
 	// Stage is the step of a migration at which the file is read.
 	Stage Stage
+	// KeepsName says that raftvip's service is about to get keepalived's name. Lstat finds one that has it.
+	KeepsName bool
 	// MayCome accepts interfaces, scripts and users that the machine does not have yet. The daemon
 	// starts without them and is in fault until they exist.
 	MayCome bool

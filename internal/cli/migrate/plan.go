@@ -69,7 +69,7 @@ func (m *Migration) survey(ctx context.Context) error {
 
 // load reads the configuration as the daemon will.
 func (m *Migration) load(text []byte) error {
-	c, diags := config.LoadBytes(configfile.MigratedPath, text, config.System(config.Options{Stage: config.StageBeside}))
+	c, diags := config.LoadBytes(configfile.MigratedPath, text, config.System(config.Options{Stage: config.StageBeside, KeepsName: m.old.Alias}))
 	if c == nil {
 		return api.WithHint(&configfile.ConfigError{Diagnostics: diags}, "nothing was changed; docs/keepalived-differences.md lists what raftvip refuses")
 	}

@@ -27,6 +27,9 @@ var (
 	viaProcess = regexp.MustCompile(`\b(?:killall|pkill|pgrep|pidof)` + sameCommand + daemonWord + `|\bps\b[^;&]*` + daemonWord)
 	stopWord   = regexp.MustCompile(`\b(?:stop|restart|kill|killall|pkill)\b`)
 	comment    = regexp.MustCompile(`(?:^|\s)#.*`)
+	// probe sends no signal, and exclusion hides a script below /etc/keepalived from its own search.
+	probe     = regexp.MustCompile(`\b(?:kill|killall|pkill)\s+-(?:s\s*)?0\b`)
+	exclusion = regexp.MustCompile(`grep\s+-\w*v\w*\s+["']?keepalived`)
 	// downHook is a hook of a virtual_server block. The loader skips those blocks.
 	downHook = regexp.MustCompile(`^\s*((?:notify|quorum)_down)\s+(\S.*)`)
 )
@@ -41,10 +44,11 @@ type reliance struct {
 // reliancesIn searches the text of a script.
 func reliancesIn(text string) (all []reliance) {
 	for line := range strings.SplitSeq(text, "\n") {
-		line = comment.ReplaceAllString(line, "")
+		line = exclusion.ReplaceAllString(comment.ReplaceAllString(line, ""), "grep")
+		stops := stopWord.MatchString(probe.ReplaceAllString(line, ""))
 		for _, via := range []*regexp.Regexp{viaService, viaProcess} {
 			for _, command := range via.FindAllString(line, -1) {
-				all = append(all, reliance{strings.TrimRight(command, " \t;|&>"), stopWord.MatchString(line), via == viaProcess})
+				all = append(all, reliance{strings.TrimRight(command, " \t;|&>"), stops, via == viaProcess})
 			}
 		}
 	}
@@ -118,12 +122,21 @@ func (m *Migration) relianceNotices() (all []notice) {
 
 // unmet describes those reliances of a script that raftvip will not meet.
 func (m *Migration) unmet(pos config.Pos, script string, found []reliance) (all []notice) {
+	onlyLooks := !slices.ContainsFunc(found, func(r reliance) bool { return r.stops })
 	for _, r := range found {
 		if m.old.Alias && !r.byProcess {
 			continue
 		}
 		n := notice{loss: fmt.Sprintf("%s: %s would not fail over as it does now, because it runs %q", pos, script, r.command)}
 		switch {
+		case onlyLooks && m.old.Checker != nil: // keepalived goes on running
+			continue
+		case onlyLooks:
+			n.loss = fmt.Sprintf("%s: %s runs %q, which will not find keepalived; if the check then fails, it fails on every machine", pos, script, r.command)
+			n.fix = "remove that command on each machine; add --force only if the check passes without keepalived"
+			if !r.byProcess {
+				n.fix = "add --keep-name, or " + n.fix
+			}
 		case m.old.Checker != nil:
 			n.fix = "make it act on raftvip too, on each machine, and then add --force"
 		case r.byProcess:

@@ -19,6 +19,9 @@ func TestCommandsThatNeedKeepalivedAreFound(t *testing.T) {
 		"killall -9 'keepalived'":                           {"killall -9 'keepalived'", true, true},
 		"ps ax | grep keepalived | xargs kill":              {"ps ax | grep keepalived", true, true},
 		"pidof keepalived":                                  {"pidof keepalived", false, true},
+		"ps ax | grep nginx | grep -v keepalived | wc -l":   {},
+		"ps ax | grep -v grep | grep keepalived":            {"ps ax | grep -v grep | grep keepalived", false, true},
+		"killall -0 keepalived":                             {"killall -0 keepalived", false, true},
 		"exit 1 # systemctl stop keepalived":                {},
 		"systemctl restart nginx >>/var/log/keepalived.log": {},
 		"systemctl stop nginx; logger -t keepalived down":   {},
@@ -56,6 +59,27 @@ func TestScriptThatStopsKeepalivedNeedsTheNameOrConsent(t *testing.T) {
 			testutil.Must(t, h.run(Options{Force: true}))
 			if h.invited().Force == c.nameHelps {
 				t.Errorf("the line for the next machine is wrong:\n%s", &h.out)
+			}
+		})
+	}
+}
+
+func TestCheckThatLooksForKeepalivedIsNamedAsFailing(t *testing.T) {
+	file := alive("/bin/sh -c 'killall -0 keepalived'") + tracksAlive
+	onBackup(t, "keepalived ends", file, func(t *testing.T, h *fakeHost) {
+		wantError(t, h.run(Options{}), "fails on every machine", "remove that command")
+	})
+	onBackup(t, "keepalived stays for LVS", file+virtualServer, func(t *testing.T, h *fakeHost) {
+		testutil.Must(t, h.run(Options{}))
+	})
+}
+
+func TestKeepNameSilencesTheWarningOnlyForTheService(t *testing.T) {
+	for command, warns := range map[string]bool{"systemctl stop keepalived": false, "systemctl stop keepalived; pkill keepalived": true} {
+		onBackup(t, command, alive("/bin/sh -c '"+command+"'")+tracksAlive, func(t *testing.T, h *fakeHost) {
+			testutil.Must(t, h.run(Options{DryRun: true, KeepName: true}))
+			if strings.Contains(h.talk.String(), "acts on keepalived") != warns {
+				t.Errorf("migrate says:\n%s", &h.talk)
 			}
 		})
 	}
