@@ -23,6 +23,9 @@ func TestChecksRunRealScripts(t *testing.T) {
 		&config.Script{Name: "good", Argv: []string{good}, Interval: 20 * ms, Timeout: 10 * time.Second},
 		&config.Script{Name: "slow", Argv: []string{slow}, Interval: time.Minute, Timeout: 300 * ms, Weight: -10},
 	)
+	if os.Geteuid() == 0 {
+		conf.Global.ScriptUser = "root" // the host may have keepalived_script, who cannot read dir
+	}
 	k, changes := subscribed(Config{Config: conf, Links: checktest.NewFakeLinks("eth0")})
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

@@ -36,7 +36,11 @@ func sh(t *testing.T, text string) Command {
 	return cmd(testutil.WriteFile(t, filepath.Join(t.TempDir(), "chk.sh"), "#!/bin/sh\n"+text+"\n", 0o755))
 }
 
+// cmd returns a command that runs as the test's user, also on a host that has DefaultUser.
 func cmd(argv ...string) Command {
+	if os.Geteuid() == 0 {
+		return Command{Argv: argv, Policy: Policy{User: "root"}}
+	}
 	return Command{Argv: argv}
 }
 
@@ -46,8 +50,6 @@ func needRoot(t *testing.T) {
 	netlab.Require(t, netlab.Netns)
 }
 
-// as makes the command run as the user who runs the test, also where a default
-// user exists.
 func (c Command) as(user string) Command {
 	c.User = user
 	return c

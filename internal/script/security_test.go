@@ -110,8 +110,10 @@ func TestLookupCommand(t *testing.T) {
 }
 
 func TestScriptIdentity(t *testing.T) {
-	me, err := user.Current()
-	testutil.Must(t, err)
+	fallback := strconv.Itoa(os.Geteuid())
+	if u, err := user.Lookup(DefaultUser); err == nil && os.Geteuid() == 0 {
+		fallback = u.Uid
+	}
 	for _, tt := range []struct {
 		name   string
 		script Command
@@ -122,7 +124,7 @@ func TestScriptIdentity(t *testing.T) {
 		{name: "the script's user", script: Command{User: "nobody"}, global: Policy{User: "root"}, uid: "65534"},
 		{name: "by number", script: Command{User: "65534"}, uid: "65534"},
 		{name: "script_user", global: Policy{User: "nobody"}, uid: "65534"},
-		{name: "the daemon's own", uid: me.Uid},
+		{name: "the default user, else the daemon's own", uid: fallback},
 		{name: "unknown user", script: Command{User: "no-such-user"}, err: "look up user no-such-user: user: unknown user"},
 		{name: "unknown group", script: Command{User: "nobody", Group: "no-such-group"}, err: "look up group no-such-group: group: unknown group"},
 	} {
