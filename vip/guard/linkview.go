@@ -42,7 +42,7 @@ type linkView struct {
 // update returns the present links. An event only names the link to read, so a late one cannot bring back an old state.
 func (v *linkView) update(h *netlink.Handle, s scope, now time.Duration) (_ []netlink.Link, err error) {
 	pollDue := s.verify && now-v.listedAt >= nldump.PollPause(len(v.links))
-	if s.relist || pollDue || v.links == nil || v.reread(h, s.changed) != nil {
+	if s.relist || pollDue || v.reread(h, s.changed) != nil {
 		v.links, err = listLinks(h)
 		v.listedAt, v.macs = now, nil
 		slices.SortFunc(v.links, func(a, b netlink.Link) int { return compareIndex(a, b.Attrs().Index) })

@@ -161,3 +161,20 @@ func hearsItself(t *testing.T, ns *netNS, addr netip.Addr) (heard bool) {
 	})
 	return heard
 }
+
+func TestCheckAfterAFailedListVerifiesAllDevices(t *testing.T) {
+	forKinds(t, func(t *testing.T, opts Options) {
+		const add = "ip link add a0 index 100 type veth peer name b0"
+		ns := newNS(t)
+		run(t, ns, "sh", "-ec", add)
+		g := open(t, ns, opts)
+		run(t, ns, "sh", "-ec", "ip link del a0; "+add)
+		g.view.links = nil // the check that took these events could not list the links
+		if err := g.check(scope{}); err != nil {
+			t.Fatal(err)
+		}
+		if unguarded := g.Attached([]int{100}); len(unguarded) > 0 {
+			t.Error(unguarded)
+		}
+	})
+}

@@ -83,6 +83,9 @@ func (g *Guard) reconcile(s scope) error {
 
 // reconcileHere is reconcile on a thread in the guard's namespace.
 func (g *Guard) reconcileHere(s scope) error {
+	if g.view.links == nil {
+		s = everything // The check that failed has used up its events.
+	}
 	links, err := g.view.update(g.nl, s, g.opts.Now())
 	if err != nil {
 		return err
