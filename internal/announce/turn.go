@@ -15,6 +15,8 @@ const (
 	reachAgain = 5 * time.Second
 	// staleFor is how long after a move a provider's reads may still show the previous state.
 	staleFor = 15 * time.Second
+	// unseenFor replaces it while the reads have shown only the peer. If they are right, the peer serves meanwhile.
+	unseenFor = time.Minute
 )
 
 // A place is where a read shows the addresses.
@@ -36,6 +38,8 @@ type turn struct {
 	used  bool
 	// staleUntil is when reads must show this node's last move. slowMove is how long that took, if it needed retries.
 	staleUntil, slowMove time.Duration
+	// unseenUntil is like staleUntil for unseenFor, and 0 once a read has shown the move.
+	unseenUntil time.Duration
 	look
 }
 
@@ -74,8 +78,8 @@ func (t turn) restart(now time.Duration, otherAddresses bool) turn {
 // a request of its peer may still take effect within the timeout.
 func (t turn) delivered(now time.Duration, moved bool, timeout time.Duration) turn {
 	t.used = t.used || moved || now-t.since >= timeout
-	if moved {
-		t.staleUntil, t.slowMove = now+staleFor, 0
+	if t.unseenUntil = 0; moved {
+		t.staleUntil, t.unseenUntil, t.slowMove = now+staleFor, now+unseenFor, 0
 	}
 	t.look = look{asked: t.asked, at: now + firstPause, reached: true, here: true}
 	return t
@@ -95,8 +99,12 @@ func (t turn) saw(now time.Duration, p place, verify, gap time.Duration) turn {
 	}
 	t.count++
 	t.at = now + doubled(firstPause, t.count, verify)
-	if mayBeStale := t.here && p != placeHere && now < t.staleUntil; mayBeStale {
-		t.at = min(t.at, t.staleUntil)
+	if p != placePeer {
+		t.unseenUntil = 0
+	}
+	trustedFrom := max(t.staleUntil, t.unseenUntil)
+	if mayBeStale := t.here && p != placeHere && now < trustedFrom; mayBeStale {
+		t.at = min(t.at, trustedFrom)
 		return t
 	}
 	t.here, t.times = p == placeHere, t.times+1
