@@ -30,8 +30,10 @@ func (srv *Server) Pending(ctx context.Context, in api.ConfigureRequest) ([]stri
 	if in.Force || len(removals) == 0 {
 		return nil, nil
 	}
-	if srv.Node.LeaderAddress() == "" {
-		return nil, state.Refuse(state.CodeNoLeader, `see "raftvip status"`, "the file removes %s, and the cluster has no leader", describeRemovals(removals))
+	if srv.Node.LeaderAddress() == "" { // the reload is refused, and the daemon repeats it later
+		if err := srv.CatchUp(ctx); err != nil {
+			return nil, err
+		}
 	}
 	_, why := srv.heldBack(ctx, s, removals)
 	return why, nil
