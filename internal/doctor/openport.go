@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // ClosedPorts returns this machine's rules that drop raftvip's port, or may, with the certain ones first.
@@ -20,7 +22,7 @@ func ClosedPorts(s Subject) ([]Filter, error) {
 	}
 	rules, err := readRules()
 	found := rules.judge(slices.DeleteFunc(questions(interfaces, s.Local, s.Peers), func(p packet) bool { return !p.port }), s.saved)
-	slices.SortStableFunc(found, func(a, b Filter) int { return bit(b.Certain) - bit(a.Certain) })
+	display.Sort(found, func(a, b Filter) int { return bit(b.Certain) - bit(a.Certain) })
 	return found, err
 }
 

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -70,6 +69,6 @@ func (srv *Server) tokens() []api.Token {
 	for _, t := range srv.Node.Known().Tokens {
 		out = append(out, api.Token{ID: t.ID, Expires: t.Expires, Uses: t.Uses})
 	}
-	slices.SortFunc(out, func(a, b api.Token) int { return a.Expires.Compare(b.Expires) })
+	display.Sort(out, func(a, b api.Token) int { return a.Expires.Compare(b.Expires) })
 	return out
 }
