@@ -229,7 +229,7 @@ sim-vrrp:
 	$(GO) run ./internal/lab/cmd/sim -vrrp $(ARGS)
 
 # kernels runs what depends on the kernel on Debian's kernels in QEMU; ARGS are its flags, such
-# as "-kernels 6.1 -suites guard". See docs/testing.md.
+# as "-kernels 6.1 -suites guard". See docs/dev/testing.md.
 kernels:
 	$(GO) run ./internal/lab/cmd/vmtest $(ARGS)
 
@@ -287,7 +287,7 @@ chaos:
 
 # bench measures beside keepalived in the same run and writes bin/bench/DATE-COMMIT.md
 # and .json; ARGS are its flags, such as -quick. OLDER is a git revision to measure too. See
-# docs/benchmark.md.
+# docs/dev/benchmark.md.
 OLDER_BINARY = $(if $(OLDER),bin/older/raftvip-$(or $(shell git rev-parse -q --verify --short=7 '$(OLDER)^{commit}'),$(error OLDER=$(OLDER): not a git revision)))
 bench: $(OLDER_BINARY)
 	$(GO) run ./internal/lab/cmd/bench $(OLDER_BINARY:%=-older %) $(ARGS)

@@ -1,7 +1,7 @@
 package cluster
 
 // This file keeps the names that moved to the subpackages, so that older programs still compile.
-// docs/embedding.md lists the changes that an alias cannot cover.
+// docs/dev/embedding.md lists the changes that an alias cannot cover.
 
 import (
 	"context"

@@ -6,7 +6,7 @@
 //
 // A program in another module cannot create or join a cluster, because secrets and tokens have
 // internal types. "raftvip init" or "raftvip join" must create the data directory, which the program
-// then opens with [store.OpenDataDir] and [OpenNode]. The page docs/embedding.md has a whole program
+// then opens with [store.OpenDataDir] and [OpenNode]. The page docs/dev/embedding.md has a whole program
 // that connects a lease to a vip.Gate.
 //
 // The subpackages state, store, group, lease and backup have what such a program needs. The

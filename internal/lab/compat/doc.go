@@ -13,5 +13,5 @@
 // At a release, add one of each kind with testdata/written/record.sh.
 //
 // The comparison of the Go API needs the git history, so it runs only with "-tags compat". So does
-// the program of docs/embedding.md, which is built in a module of its own.
+// the program of docs/dev/embedding.md, which is built in a module of its own.
 package compat

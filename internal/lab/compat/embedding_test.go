@@ -15,10 +15,10 @@ import (
 	"time"
 )
 
-// TestProgramInAnotherModule builds the program of docs/embedding.md where it cannot import an
+// TestProgramInAnotherModule builds the program of docs/dev/embedding.md where it cannot import an
 // internal package, and runs it on a data directory from "raftvip init".
 func TestProgramInAnotherModule(t *testing.T) {
-	_, source, _ := strings.Cut(string(read(t, root+"/docs/embedding.md")), "```go\n")
+	_, source, _ := strings.Cut(string(read(t, root+"/docs/dev/embedding.md")), "```go\n")
 	source, _, _ = strings.Cut(source, "```")
 	dir, raftvip := t.TempDir(), strings.TrimSuffix(module, "/")
 	for name, content := range map[string][]byte{

@@ -236,7 +236,7 @@ func TestReleasedGoAPIIsKept(t *testing.T) {
 	})
 
 	// Some signatures changed between the first commit and the first release, and
-	// docs/embedding.md lists them. Every top-level name must still exist.
+	// docs/dev/embedding.md lists them. Every top-level name must still exist.
 	t.Run("names of the first version", func(t *testing.T) {
 		for path, p := range load(t, checkout(t, firstCommit)) {
 			for _, name := range p.Scope().Names() {

@@ -29,10 +29,10 @@ func TestRowsAreThoseOfTheManual(t *testing.T) {
 }
 
 func TestEachExceptionIsDocumented(t *testing.T) {
-	text := page(t, "testing.md")
+	text := page(t, "dev/testing.md")
 	for e := noException + 1; e < exceptionCount; e++ {
 		if !strings.Contains(text, fmt.Sprintf("| `%v` |", e)) {
-			t.Errorf("docs/testing.md has no row for %q", e)
+			t.Errorf("docs/dev/testing.md has no row for %q", e)
 		}
 	}
 }

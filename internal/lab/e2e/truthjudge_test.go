@@ -15,7 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 )
 
-// This file holds status and history to what a client saw. docs/testing.md has the rules.
+// This file holds status and history to what a client saw. docs/dev/testing.md has the rules.
 
 const (
 	// notableGap is the gap at a move above which the history must account for half of it.

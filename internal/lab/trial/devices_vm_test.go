@@ -53,7 +53,7 @@ func bondFailsOver(t *testing.T, r *Rig) {
 }
 
 // TestNetemMeasuresABadNetwork measures what a bad network between the nodes costs while all of them are well, beside
-// keepalived at about the same detection time, and logs the rows of docs/testing.md. It
+// keepalived at about the same detection time, and logs the rows of docs/dev/testing.md. It
 // fails if raftvip has two owners, or does not settle when the network is well again.
 func TestNetemMeasuresABadNetwork(t *testing.T) {
 	const lasts, interval = 20 * time.Second, 20 * time.Millisecond

@@ -42,7 +42,7 @@ func mustTry(t *testing.T, r *Rig, f Fault) Result {
 	return res
 }
 
-// TestPromisesHoldWithEveryGuard judges each promise of docs/testing.md with each guard, by the same faults.
+// TestPromisesHoldWithEveryGuard judges each promise of docs/dev/testing.md with each guard, by the same faults.
 func TestPromisesHoldWithEveryGuard(t *testing.T) {
 	for _, guard := range []string{"bpf-tcx", "bpf-clsact", "nft", "lifetime"} {
 		t.Run(guard, func(t *testing.T) {

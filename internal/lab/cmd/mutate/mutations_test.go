@@ -13,7 +13,7 @@ import (
 
 func TestMutationsApplyAndAreListed(t *testing.T) {
 	t.Chdir("../../../..")
-	page, err := os.ReadFile("docs/testing.md")
+	page, err := os.ReadFile("docs/dev/testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,7 +22,7 @@ func TestMutationsApplyAndAreListed(t *testing.T) {
 			t.Errorf("%s: %v", m.checker, err)
 		}
 		if row := "| `" + m.checker + "` | " + m.rule + " |"; !strings.Contains(string(page), row) {
-			t.Errorf("docs/testing.md has no row %s", row)
+			t.Errorf("docs/dev/testing.md has no row %s", row)
 		}
 	}
 }
