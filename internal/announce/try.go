@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 )
 
@@ -17,6 +18,8 @@ type Trial struct {
 	// Self has the providers' names for the machine, and Held the addresses that another machine has.
 	Self []string  `json:"self,omitempty"`
 	Held []Holding `json:"held,omitempty"`
+	// Plans has the requests that were tested.
+	Plans []api.AnnouncerPlan `json:"-"`
 }
 
 // A Holding names the machine that has an address.
@@ -45,7 +48,9 @@ func TryClouds(ctx context.Context, c Config, file *config.Config, instances []I
 func (a *Announcers) try(ctx context.Context, t *task, found *Trial) *message.Error {
 	d := t.open()
 	defer d.Close()
-	answer := d.Ask(ctx, a.request(t, message.Preflight))
+	preflight := a.request(t, message.Preflight)
+	found.Plans = append(found.Plans, api.AnnouncerPlan{Announcer: title(t.by), Request: preflight})
+	answer := d.Ask(ctx, preflight)
 	if answer.Error != nil {
 		return answer.Error
 	}

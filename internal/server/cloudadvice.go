@@ -32,8 +32,12 @@ func hookAdvice(file *config.Config, instances []state.Instance) []doctor.Proble
 }
 
 // HookWarnings is hookAdvice for init and set.
-func HookWarnings(file *config.Config, instances []state.Instance) (warnings []string) {
-	for _, p := range hookAdvice(file, instances) {
+func HookWarnings(file *config.Config, instances []state.Instance) []string {
+	return warningsOf(hookAdvice(file, instances))
+}
+
+func warningsOf(problems []doctor.Problem) (warnings []string) {
+	for _, p := range problems {
 		warnings = append(warnings, p.Seen+"; "+p.Do)
 	}
 	return warnings

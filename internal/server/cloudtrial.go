@@ -16,6 +16,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/vip"
@@ -26,6 +27,9 @@ type CloudTrial struct {
 	Cloud     string
 	File      *config.Config
 	Instances []state.Instance
+	// root and platform show which agents the machine has.
+	root     fs.FS
+	platform machine.Platform
 }
 
 // Run is for commands that run without a daemon. Its error has a hint.
@@ -40,6 +44,7 @@ func (t CloudTrial) Run(ctx context.Context, node string) (announce.Trial, error
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	serving.Go(func() { runner.Serve(ctx) })
+	t.root, t.platform = os.DirFS("/"), machine.OnPlatform()
 	return t.run(ctx, announce.Config{Node: node, Runner: runner}, links)
 }
 
@@ -61,6 +66,8 @@ func (t CloudTrial) run(ctx context.Context, drivers announce.Config, links []vi
 	}
 	found, failure := announce.TryClouds(ctx, drivers, file, instances)
 	if failure == nil {
+		agents := guestProblems(t.root, t.platform, nil, found.Plans, file.Delivered(t.Instances, config.ByProvider))
+		found.Warnings = append(found.Warnings, warningsOf(agents)...)
 		return found, nil
 	}
 	hint := "let this machine reach the provider's API and metadata service; a proxy needs HTTPS_PROXY in /etc/default/raftvip, and in the environment of init and join"
@@ -119,7 +126,7 @@ func (srv *Server) tryCloud(ctx context.Context, cloud string, instances []state
 	}
 	ctx, cancel := context.WithTimeout(ctx, trialWithin*2/3) // the answer must still reach the caller
 	defer cancel()
-	return CloudTrial{cloud, srv.File.Config(), instances}.run(ctx, srv.Announcers.Config, srv.Links.Current())
+	return CloudTrial{cloud, srv.File.Config(), instances, os.DirFS("/"), srv.Platform}.run(ctx, srv.Announcers.Config, srv.Links.Current())
 }
 
 // RefuseHeld refuses to take an address from a machine that has none of the members' names.

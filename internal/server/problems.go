@@ -140,18 +140,20 @@ func (srv *Server) guestProblems() []doctor.Problem {
 		return nil
 	}
 	routes, err := guest.GoogleRoutes()
-	problems := guestProblems(os.DirFS("/"), srv.Platform, routes, plans)
+	onLoopback := srv.File.Config().Delivered(srv.Node.Known().Instances, config.ByProvider)
+	problems := guestProblems(os.DirFS("/"), srv.Platform, routes, plans, onLoopback)
 	if err != nil {
 		problems = append(problems, doctor.Problem{Seen: "cannot " + err.Error(), Do: "run raftvip doctor again"})
 	}
 	return problems
 }
 
-func guestProblems(root fs.FS, cloud machine.Platform, routes []netip.Prefix, plans []api.AnnouncerPlan) (out []doctor.Problem) {
+func guestProblems(root fs.FS, cloud machine.Platform, routes []netip.Prefix, plans []api.AnnouncerPlan, onLoopback []netip.Addr) (out []doctor.Problem) {
 	named := make(map[guest.Agent]bool)
 	for _, plan := range plans {
 		for _, a := range plan.Request.Addresses {
-			if i := slices.IndexFunc(routes, func(p netip.Prefix) bool { return p.Contains(a.Address) }); i >= 0 {
+			answersAnyway := slices.Contains(onLoopback, a.Address)
+			if i := slices.IndexFunc(routes, func(p netip.Prefix) bool { return p.Contains(a.Address) }); i >= 0 && !answersAnyway {
 				out = append(out, doctor.Problem{
 					Serious: true, Seen: fmt.Sprintf("Google's guest agent has added a local route for %s, so as a standby this node answers for it wherever the guard does not reach, as for its own programs", a.Address),
 					Do: fmt.Sprintf("%s; then run: ip route flush table local proto %d %s", guest.StopGoogle, guest.GoogleProtocol, routes[i]),
@@ -161,7 +163,7 @@ func guestProblems(root fs.FS, cloud machine.Platform, routes []netip.Prefix, pl
 				continue
 			}
 			for _, agent := range guest.Agents(root, cloud, a.Device) {
-				if !named[agent] {
+				if harmless := answersAnyway && agent.OnlyAnswers(); !harmless && !named[agent] {
 					named[agent] = true
 					out = append(out, doctor.Problem{Interface: a.Device, Seen: fmt.Sprintf("%s configures %s by itself, and its copy can outlast a move", agent.Name, a.Address), Do: agent.Stop})
 				}

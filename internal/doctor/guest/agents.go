@@ -17,6 +17,12 @@ type Agent struct {
 	Stop string
 }
 
+const amazonAgent, googleAgent = "amazon-ec2-net-utils", "Google's guest agent"
+
+// OnlyAnswers reports whether the agent adds just a local route or a /32, which does no more than a copy on lo.
+// The copy of another agent may become the source of the machine's own connections.
+func (a Agent) OnlyAnswers() bool { return a.Name == amazonAgent || a.Name == googleAgent }
+
 // StopGoogle says how to stop Google's guest agent from adding local routes.
 const StopGoogle = `set "ip_forwarding = false" under [NetworkInterfaces] in /etc/default/instance_configs.cfg, and run ` +
 	`"ggactl_plugin coreplugin restart" (before agent 20250901.00: "systemctl restart google-guest-agent")`
@@ -40,7 +46,7 @@ func (f files) agents(cloud machine.Platform, link string) (found []Agent) {
 	// networkd ignores the agent's drop-in in /run if /etc has one of the same name.
 	mask := "etc/systemd/network/70-" + link + ".network.d/ec2net_alias.conf"
 	if cloud == machine.AWS && f.exist("run/systemd/network/70-"+link+".network.d/eni.conf") && !f.exist(mask) {
-		found = append(found, Agent{"amazon-ec2-net-utils", "run: install -D -m 644 /dev/null /" + mask + " && networkctl reload"})
+		found = append(found, Agent{amazonAgent, "run: install -D -m 644 /dev/null /" + mask + " && networkctl reload"})
 	}
 	if cloud == machine.Azure && f.cloudInit("apply_network_config", "apply_network_config_for_secondary_ips") {
 		found = append(found, Agent{"cloud-init", `put "datasource: {Azure: {apply_network_config_for_secondary_ips: false}}" into /etc/cloud/cloud.cfg.d/99-raftvip.cfg`})
@@ -53,7 +59,7 @@ func (f files) agents(cloud machine.Platform, link string) (found []Agent) {
 	}
 	if cloud == machine.GoogleCloud && f.exist("usr/bin/google_guest_agent*") &&
 		!off(f.setting("ip_forwarding", "etc/default/instance_configs.cfg.distro", "etc/default/instance_configs.cfg.template", "etc/default/instance_configs.cfg")) {
-		found = append(found, Agent{"Google's guest agent", StopGoogle})
+		found = append(found, Agent{googleAgent, StopGoogle})
 	}
 	if f.exist("etc/systemd/system/*.wants/nm-cloud-setup.*") {
 		found = append(found, Agent{"nm-cloud-setup", "run: systemctl disable --now nm-cloud-setup.service nm-cloud-setup.timer"})
