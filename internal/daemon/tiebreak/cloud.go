@@ -95,6 +95,9 @@ func (s *Service) testCloud(ctx context.Context) pair.Preflight {
 	return s.cloudPreflight(announcers)
 }
 
+// marksWriter ends an obstacle that the operator must not remove. The peer sends its obstacle only as text.
+const marksWriter = "marks a single writer, which needs a register"
+
 // obstacle returns why the way in which the addresses reach this node rules out a tie-breaker, or nil.
 func (s *Service) obstacle(mode state.TiebreakMode) error {
 	known := s.node.Known()
@@ -118,9 +121,9 @@ func obstacle(mode state.TiebreakMode, file *config.Config, instances []state.In
 				return notByARP(in.Name, index.Announcers(in.Name, ip, a.Dev))
 			case mode == state.TiebreakLAN, by == config.ByProvider:
 			case file.SelectsWriter():
-				return errors.New("--require or selects_owner marks a single writer, which needs a register")
+				return errors.New("--require or selects_owner " + marksWriter)
 			case slices.ContainsFunc(index.Announcers(in.Name, ip, a.Dev), asksForGuard):
-				return errors.New("fencing fast or strict marks a single writer, which needs a register")
+				return errors.New("fencing fast or strict " + marksWriter)
 			default:
 				return fmt.Errorf("%s has neither --cloud nor a cloud block with fencing provider", ip)
 			}

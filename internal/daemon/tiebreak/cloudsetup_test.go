@@ -68,5 +68,14 @@ func TestServerOnATranslatedAddressIsAnOutage(t *testing.T) {
 func TestSingleWriterInTheCloudIsNotToldToDropItsGuard(t *testing.T) {
 	inCloud(t, "cloud aws {\n driver aws\n fencing fast\n}\n"+daemontest.File(100), func(p cloudPair) {
 		p.says(p.a, api.Degraded, "marks a single writer, which needs a register")
+		_, err := daemontest.Call[api.Done](p.a, api.PathTiebreakSet, api.TiebreakRequest{Setting: "cloud"})
+		if !strings.Contains(api.HintOf(err), "; name a register") {
+			p.t.Errorf("tiebreak set cloud returns %v, and hints %q", err, api.HintOf(err))
+		}
+		for _, problem := range p.a.Status().Tiebreak.Problems {
+			if !strings.HasPrefix(problem.Fix, "name a register") {
+				p.t.Errorf("the hint is %q", problem.Fix)
+			}
+		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -14,10 +15,11 @@ import (
 )
 
 const (
-	ownerFix  = `run "raftvip tiebreak set %s", or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)`
-	emptyFix  = "lan needs a virtual address; add one, or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)"
-	waitFix   = "wait a moment before you stop either node"
-	seeLimits = " (docs/safety.md#pairs)"
+	registerFix = "name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)"
+	ownerFix    = `run "raftvip tiebreak set %s", or ` + registerFix
+	emptyFix    = "lan needs a virtual address; add one, or " + registerFix
+	waitFix     = "wait a moment before you stop either node"
+	seeLimits   = " (docs/safety.md#pairs)"
 	// claimShare is the part of the heartbeat timeout that an owner has to claim the vote: from the
 	// claim at 0.57 to the end of its lease at 0.9.
 	claimShare = 1.0 / 3
@@ -156,8 +158,11 @@ func (d *description) risks(t state.Tiebreak) {
 		d.problem("start both nodes, and "+waitFix, "the tie-breaker is not in force yet, so the pair needs both nodes")
 	case t.Mode == state.TiebreakOwner && d.choosing && d.lanFault != "":
 		d.Pending = d.Holder == ""
-		d.problem("fix that, and the pair switches to "+usual+" within a minute; or name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)",
-			"if %s fails, the other node cannot take over (tiebreak owner): %s", cmp.Or(d.Holder, "the owner"), d.lanFault)
+		fix = "fix that, and the pair switches to " + usual + " within a minute; or " + registerFix
+		if strings.HasSuffix(d.lanFault, marksWriter) {
+			fix = registerFix
+		}
+		d.problem(fix, "if %s fails, the other node cannot take over (tiebreak owner): %s", cmp.Or(d.Holder, "the owner"), d.lanFault)
 	case t.Mode == state.TiebreakOwner:
 		d.Pending = d.choosing && d.fileFault == "" || d.Holder == ""
 		if t, err := config.ParseTiebreak(d.lanPassed); err == nil && t.Mode == state.TiebreakLAN { // the peer may have sent it
