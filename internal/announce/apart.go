@@ -76,6 +76,9 @@ func (a *Announcers) applyLook(round context.Context, t *task, answer message.An
 	if believed := t.turn.here == answer.Here; believed {
 		t.see(answer)
 	}
+	if arrivedLate := answer.Here && t.schedule.failed > 0; arrivedLate {
+		t.turn.slowMove, t.schedule = now-t.schedule.since, t.schedule.delivered()
+	}
 	if t.turn.vacant && t.schedule.epoch != 0 && t.schedule.asked == "" {
 		t.schedule.next, t.schedule.at = message.Ensure, now
 	}

@@ -248,6 +248,7 @@ func (t *task) answered(now time.Duration, verb message.Verb, answer message.Ans
 	t.schedule = t.schedule.answered(now, answer, t.verify-rand.N(t.verify/10), t.timeout)
 	if t.schedule.failed > 0 {
 		t.schedule.at = t.retryAt(t.schedule.at, now, took, answer)
+		t.turn = t.turn.failed(t.schedule.at)
 	} else {
 		t.schedule.at = t.rereadAt(t.schedule.at, now, took, answer)
 	}

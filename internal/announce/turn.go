@@ -85,6 +85,14 @@ func (t turn) delivered(now time.Duration, moved bool, timeout time.Duration) tu
 	return t
 }
 
+// failed notes a failed move. A vacancy is read again before the retry, because a slow move of the peer may have ended it.
+func (t turn) failed(retryAt time.Duration) turn {
+	if t.used && t.vacant {
+		t.vacant, t.at = false, retryAt
+	}
+	return t
+}
+
 // onlyLooks reports whether reads replace the schedule's requests.
 func (t turn) onlyLooks(owns bool) bool { return t.apart && !(owns && t.mayAsk()) }
 
@@ -138,7 +146,7 @@ type Sight struct {
 	Here bool
 	// MayAsk means that the API answers, and that this node has a turn.
 	MayAsk bool
-	// Vacant means that neither node has them.
+	// Vacant means that no machine has them. A stranger may be an operator's replacement for a broken pair.
 	Vacant bool
 	// Lost means that this node has had its turn, and that all of them have gone to the peer.
 	Lost bool
@@ -149,7 +157,7 @@ func (t turn) sight() Sight {
 		return Sight{}
 	}
 	withPeer := t.place == placePeer && t.times >= missesToLose
-	return Sight{Here: t.here, MayAsk: t.reached && t.mayAsk(), Vacant: t.vacant, Lost: t.used && withPeer}
+	return Sight{Here: t.here, MayAsk: t.reached && t.mayAsk(), Vacant: t.vacant && t.place == placeNowhere, Lost: t.used && withPeer}
 }
 
 func (s Sight) and(o Sight) Sight {

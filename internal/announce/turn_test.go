@@ -15,7 +15,7 @@ func TestWhenANodeBelievesTheReadsAfterItsMove(t *testing.T) {
 	}{
 		"the peer takes them":         {placeHere, placePeer, 0, 16 * s, lost},
 		"no read shows the move":      {placePeer, placePeer, 0, 61 * s, lost},
-		"a stranger takes them":       {placePeer, placeStranger, time.Minute, 16 * s, vacant},
+		"a stranger takes them":       {placePeer, placeStranger, time.Minute, 16 * s, Sight{MayAsk: true}},
 		"they are unassigned":         {placeHere, placeNowhere, 0, 16 * s, vacant},
 		"the peer may be moving them": {placeHere, placeNowhere, time.Minute, 62 * s, vacant},
 	} {

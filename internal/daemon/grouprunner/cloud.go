@@ -45,7 +45,8 @@ func servesFully(h health.Seen) bool { return api.GroupNode{Services: h.Services
 
 // failsCheckAlone is cloud.Role.Worse. A check that waits for notify_master says nothing about a standby.
 func (s *Set) failsCheckAlone(group string) bool {
-	return s.Services.CheckFails() && !s.ownIn(group).Duties.MasterHook && slices.ContainsFunc(s.peersIn(group), servesFully)
+	passed := func(h health.Seen) bool { return h.Known && servesFully(h) }
+	return s.Services.CheckFails() && !s.ownIn(group).Duties.MasterHook && slices.ContainsFunc(s.peersIn(group), passed)
 }
 
 // Indispensable implements announce.Config.Indispensable. Behind a guard, a peer's partial service is better than none.

@@ -128,6 +128,21 @@ func TestCloudPairOnABadDay(t *testing.T) {
 				p.t.Error("the history takes the peer's move for an outage")
 			}
 		},
+		"the retries of a split do not undo each other": func(p cloudPair) {
+			p.Cloud.SlowDown(25 * time.Second)
+			p.a.CutFrom(p.b)
+			time.Sleep(time.Minute)
+			p.Cloud.Counts()
+			p.ends(time.Minute, p.b, 0)
+		},
+		"a survivor retries until it has an unassigned address": func(p cloudPair) {
+			p.b.PowerOff()
+			p.Cloud.Set(daemontest.CloudAborts)
+			p.Cloud.Assign(daemontest.VIP, "")
+			time.Sleep(100 * time.Second)
+			p.Cloud.Set(daemontest.CloudWorks)
+			p.ends(recovery, p.a, 1)
+		},
 		"a split comes to rest although moves outlast the timeout": func(p cloudPair) {
 			p.Cloud.SlowDown(40 * time.Second)
 			p.a.CutFrom(p.b)
@@ -158,6 +173,24 @@ func TestStandbyWithAFailingCheckInTheCloud(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			p.a.PowerOff()
 			p.ends(10*time.Second, p.b, 1)
+		},
+		"leaves the address with the machine that an operator has chosen instead": func(p cloudPair) {
+			p.failCheck(p.b)
+			p.a.PowerOff()
+			time.Sleep(30 * time.Second)
+			p.Cloud.Assign(daemontest.VIP, stranger)
+			time.Sleep(recovery)
+			if moves, _ := p.Cloud.Counts(); moves > 0 {
+				p.t.Errorf("%v has taken the address", p.Cloud.Holder(daemontest.VIP))
+			}
+		},
+		"takes over after a restart, which forgets the owner's check": func(p cloudPair) {
+			p.failCheck(p.b)
+			p.a.PowerOff()
+			time.Sleep(10 * time.Second)
+			p.b.Stop()
+			p.b.Start()
+			p.ends(recovery, p.b, 1)
 		},
 		"takes an address that nobody has": func(p cloudPair) {
 			p.failCheck(p.b)
