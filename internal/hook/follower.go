@@ -214,7 +214,11 @@ func (f *follower) run(ctx context.Context, now Present, c call, overdue func())
 		var done func()
 		ctx, done = f.while(ctx, outdatedAfter, func(p Present) bool { return c.stillDue(now, p) })
 		defer done()
-		defer time.AfterFunc(outdatedAfter, overdue).Stop()
+		defer time.AfterFunc(outdatedAfter, func() {
+			f.advance(now, (*progress).outlast)
+			f.record.outlast(now.Subject)
+			overdue()
+		}).Stop()
 	}
 	entry := api.Hook{Kind: now.Kind, Name: now.Name, Hook: c.hook.Keyword, State: string(now.State)}
 	f.advance(now, func(p *progress) { p.begin(&entry) })

@@ -16,9 +16,9 @@ const slowAfter = 2 * time.Second
 type progress struct {
 	of      done
 	entered time.Time
-	// running is the keyword of the command that began at began, or "" before the first.
+	// running is the keyword of the last command that has begun, or "".
 	running  string
-	began    time.Time
+	endless  bool // that command may be the service itself
 	complete bool
 	failures map[string]script.Result // by keyword
 }
@@ -44,7 +44,7 @@ func (p progress) masterHook(now Present, at time.Time) (api.MasterHook, bool) {
 		out.Phase = api.HookStarting
 	case p.running == "":
 		out.Phase = api.HookWaiting
-	case at.Sub(p.began) < outdatedAfter:
+	case !p.endless:
 		out.Phase = api.HookRunning
 	default:
 		out.Phase = api.HookEndless
@@ -63,10 +63,16 @@ func (f *follower) advance(then Present, change func(*progress)) {
 
 // begin notes the start of a command, and marks its entry if it is a retry.
 func (p *progress) begin(entry *api.Hook) {
-	p.running, p.began = entry.Hook, time.Now()
+	p.running, p.endless = entry.Hook, false
 	if failure, failed := p.failures[entry.Hook]; failed {
 		entry.Retry, entry.Result, entry.Output = true, failure.Text, lastLine(failure.Output)
 	}
+}
+
+// outlast notes that the command may never end. A retry then cannot succeed, so its failure stands no longer.
+func (p *progress) outlast() {
+	p.endless = true
+	delete(p.failures, p.running)
 }
 
 func (p *progress) end(keyword string, r script.Result) {

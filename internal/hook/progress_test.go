@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
@@ -40,4 +41,27 @@ func TestHookThatIsTheServiceEndsItsAlarm(t *testing.T) {
 			t.Errorf("got %+v", got)
 		}
 	})
+}
+
+func TestLongRetryEndsTheAlarmUnlessItHasATimeout(t *testing.T) {
+	for _, c := range []struct {
+		failures int
+		timeout  time.Duration
+		want     api.HookPhase
+	}{{1, 0, api.HookEndless}, {1, time.Hour, api.HookRetrying}, {0, time.Hour, api.HookRunning}} {
+		testutil.Synctest(t, func(t *testing.T) {
+			b := newBench(t, func(_ string, run int) (time.Duration, int) {
+				if run < c.failures {
+					return time.Second, exitTempFail
+				}
+				return hangs, 0
+			}, func(file *config.Config) { file.Raft.HookTimeout = c.timeout })
+			defer b.end()
+			b.is(Master, 1, 2*outdatedAfter)
+			got, run, failed := b.MasterHooks()[0], b.Runs()[0], c.want == api.HookRetrying
+			if got.Phase != c.want || (got.Result != "") != failed || run.Failed() != failed {
+				t.Errorf("%+v: got %+v and %+v", c, got, run)
+			}
+		})
+	}
 }

@@ -96,6 +96,17 @@ func (r *record) ran(h api.Hook) {
 	r.writer.Start(r.write)
 }
 
+// outlast is progress.outlast for the running command of a subject.
+func (r *record) outlast(s Subject) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range r.content.Runs {
+		if h := &r.content.Runs[i]; h.Retry && h.Kind == s.Kind && h.Name == s.Name {
+			h.Retry, h.Result, h.Output = false, "", ""
+		}
+	}
+}
+
 // rename gives the state and the ended runs of a subject its new name, so that a later run replaces them.
 func (r *record) rename(s Subject, name string) {
 	r.mu.Lock()
