@@ -46,7 +46,7 @@ func TestHintAdmitsAPairsReplacementAtANewAddress(t *testing.T) {
 			next.WriteConfig(raftBlock(fmt.Sprint("peers ", left.IP, " ", next.IP), "secret_file "+secret) + oneAddress)
 			next.Start()
 			time.Sleep(10 * time.Second)
-			o.run(left, regexp.MustCompile(`hint: .*: raftvip (.*)`).FindStringSubmatch(o.run(left, "status", ": raftvip "))[1])
+			o.run(left, regexp.MustCompile(`hint: .*: raftvip (.*)`).FindStringSubmatch(o.run(left, "status", "switch "+lost.Name+" off"))[1])
 			o.AwaitHealthy(left, next)
 		})
 	}

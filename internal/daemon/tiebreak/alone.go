@@ -131,7 +131,7 @@ func (d *description) alone(t state.Tiebreak) {
 
 // startOrReplace says what to do about a silent peer. A machine that has joined, or will by its file, cannot use a token.
 func (d *description) startOrReplace() string {
-	remove := "switch it off for good and run: raftvip node remove " + d.peer + " --force"
+	remove := fmt.Sprintf("switch %s off for good and run: raftvip node remove %[1]s --force", d.peer)
 	switch {
 	case d.newcomer != "":
 		return fmt.Sprintf("start %s; or, to let %s vote in its place, %s", d.peer, d.newcomer, remove)
