@@ -13,6 +13,9 @@ import (
 
 // This file measures what follows a takeover: the new owner's hooks, and the move at a cloud provider.
 
+// longestHook is the time after which the end of a hook without a timeout is taken for the end of the service.
+const longestHook = 10 * time.Minute
+
 // A takeover is a group's last move, with the delays that have not ended.
 type takeover struct {
 	state.Move
@@ -50,8 +53,11 @@ func lastingIn(h health.NodeReport, t Group) (all []cause.Delay, endless bool) {
 }
 
 // observe takes the delays that last now, and returns those that have ended.
-func (t *takeover) observe(now time.Time, lasting []cause.Delay) (ended []delay) {
+func (t *takeover) observe(now time.Time, lasting []cause.Delay, endless bool) (ended []delay) {
 	age := now.Sub(t.began)
+	if hookIsTheService := t.endless && age > longestHook; hookIsTheService {
+		t.lasting = nil
+	}
 	for _, kind := range t.lasting {
 		if !slices.Contains(lasting, kind) && age >= shortestOutage {
 			ended = append(ended, delay{t.Move, kind, age})
@@ -59,6 +65,7 @@ func (t *takeover) observe(now time.Time, lasting []cause.Delay) (ended []delay)
 	}
 	// What begins later is no part of the move.
 	t.lasting = slices.DeleteFunc(lasting, func(kind cause.Delay) bool { return age > outageSlack && !slices.Contains(t.lasting, kind) })
+	t.endless = endless
 	return ended
 }
 
@@ -67,7 +74,7 @@ func (r *recorder) followTakeover(t Group, reports map[string]health.Seen) bool 
 	now, last := time.Now(), r.takeovers[t.ID]
 	if !sameMove(last.Move, t.Last) {
 		if !last.endless {
-			r.outages.addDelays(last.observe(now, nil))
+			r.outages.addDelays(last.observe(now, nil, false))
 		}
 		// The entry has the time of the new owner's clock. One that arrives late is not measured.
 		last = takeover{Move: t.Last, began: now.Add(-max(now.Sub(t.Last.At)-reports[r.Self].Offset, 0))}
@@ -76,9 +83,8 @@ func (r *recorder) followTakeover(t Group, reports map[string]health.Seen) bool 
 	if h := reports[owner.ID]; h.Age > policy.MaxReportAge && owner.ID != r.Self {
 		last.lasting = nil
 	} else {
-		var lasting []cause.Delay
-		lasting, last.endless = lastingIn(h.NodeReport, t)
-		r.outages.addDelays(last.observe(now, lasting))
+		lasting, endless := lastingIn(h.NodeReport, t)
+		r.outages.addDelays(last.observe(now, lasting, endless))
 	}
 	r.takeovers[t.ID] = last
 	return len(last.lasting) > 0 && !last.endless

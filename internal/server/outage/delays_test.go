@@ -15,10 +15,24 @@ func TestDelayLastsFromTheTakeoverToItsEnd(t *testing.T) {
 		last := takeover{Move: move, began: move.At}
 		for i, report := range reports {
 			lasting := map[rune][]cause.Delay{'h': {cause.Hooks}}[report]
-			l.addDelays(last.observe(move.At.Add(time.Duration(i)*400*time.Millisecond), lasting))
+			l.addDelays(last.observe(move.At.Add(time.Duration(i)*400*time.Millisecond), lasting, false))
 		}
 		if recorded := l.WithDelays(move); cause.Hooks.In(l.WithDelays(recorded).Reason) != want {
 			t.Errorf("%s: got %q, want %v", reports, recorded.Reason, want)
+		}
+	}
+}
+
+func TestLifeOfAHookThatIsTheServiceIsNoDelay(t *testing.T) {
+	for ran, want := range map[time.Duration]time.Duration{90 * time.Second: 90 * time.Second, 72 * time.Hour: 0} {
+		var l Log
+		move := state.Move{To: "lb2", At: time.Now(), Reason: "drill"}
+		last := takeover{Move: move, began: move.At}
+		last.observe(move.At, []cause.Delay{cause.Hooks}, false)
+		last.observe(move.At.Add(time.Minute), []cause.Delay{cause.Hooks}, true)
+		l.addDelays(last.observe(move.At.Add(ran), nil, false))
+		if got := l.WithDelays(move).Reason; cause.Hooks.In(got) != want {
+			t.Errorf("after %v: got %q", ran, got)
 		}
 	}
 }
