@@ -65,3 +65,23 @@ func TestLongRetryEndsTheAlarmUnlessItHasATimeout(t *testing.T) {
 		})
 	}
 }
+
+func TestFailureOfARemovedHookIsForgotten(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		b := newBench(t, at(time.Second, 1))
+		defer b.end()
+		b.is(Master, 1, 5*time.Second)
+		if !slices.ContainsFunc(b.Runs(), api.Hook.Failed) {
+			t.Fatalf("got %+v", b.Runs())
+		}
+		without := config.Default("lb1")
+		without.Instances = []*config.Instance{{Name: "A"}}
+		b.mu.Lock()
+		b.file = without
+		b.mu.Unlock()
+		b.is(Master, 1, 5*time.Second)
+		if len(b.Runs()) > 0 || len(b.MasterHooks()) > 0 {
+			t.Errorf("got %+v and %+v", b.Runs(), b.MasterHooks())
+		}
+	})
+}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -73,11 +74,18 @@ func (r *record) before(s Subject) State {
 	return r.content.Reached[s.key()]
 }
 
-// reached notes that all commands of a state have run.
+// reached notes that all commands of a state have run. It forgets the runs of hooks that the file no longer has,
+// because no later run would replace their failures.
 func (r *record) reached(now Present) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.content.Reached[now.key()] != now.State {
+	in, before := now.Hooks, len(r.content.Runs)
+	inFile := []*config.Hook{in.Master, in.Backup, in.Fault, in.Stop, in.Deleted, in.LowerPriority, in.Any}
+	r.content.Runs = slices.DeleteFunc(r.content.Runs, func(run api.Hook) bool {
+		kept := slices.ContainsFunc(inFile, func(h *config.Hook) bool { return h != nil && h.Keyword == run.Hook })
+		return run.Kind == now.Kind && run.Name == now.Name && !kept
+	})
+	if r.content.Reached[now.key()] != now.State || len(r.content.Runs) < before {
 		r.content.Reached[now.key()] = now.State
 		r.writer.Start(r.write)
 	}
