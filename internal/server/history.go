@@ -46,7 +46,7 @@ func (srv *Server) RecordOutages(ctx context.Context) {
 	}
 	problems := func() []api.Problem { return srv.StatusHere().Problems }
 	srv.outages.Record(ctx, outage.Source{
-		Self: srv.Node.Self().NodeID, Routers: srv.routersHere,
+		Self: srv.Node.Self().NodeID, Routers: srv.routersHere, Writable: func() bool { return srv.Node.DiskHealth().Fault == "" },
 		Changed: srv.Node.Changed, Cluster: srv.Node.Known, Groups: groups, Reports: srv.Reports.Seen, Problems: problems,
 	}, srv.Log)
 }

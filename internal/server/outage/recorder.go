@@ -45,6 +45,7 @@ type Source struct {
 	Groups   func() []Group
 	Reports  func() map[string]health.Seen
 	Problems func() []api.Problem
+	Writable func() bool // this node's disk
 }
 
 type recorder struct {
@@ -170,9 +171,9 @@ func (r *recorder) record(ctx context.Context, t Group) (pending bool) {
 	return len(all) > 0 && t.Leading
 }
 
-// write changes the history, if this node leads.
+// write changes the history, if this node leads. A failed write would end its term, and so move the addresses.
 func (r *recorder) write(ctx context.Context, t Group, c state.Command) (written bool) {
-	if !t.Leading || t.StandIn {
+	if !t.Leading || t.StandIn || !r.Writable() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, recordWithin)
