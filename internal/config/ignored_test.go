@@ -53,7 +53,7 @@ var resolved = map[string]string{
 var lists = map[string]string{
 	"virtual_ipaddress": "Addresses", "virtual_ipaddress_excluded": "Addresses", "track_script": "TrackScripts", "track_process": "TrackProcesses", "vrrp_track_process": "Processes", "track_file": "TrackFiles", "vrrp_track_file": "TrackedFiles", "interface_up_down_delays": "InterfaceDelays", "delay": "ForkDelay",
 	"track_interface": "TrackInterfaces", "track_service": "TrackServices", "heartbeat_timeout": "HeartbeatTimeout",
-	"knock": "Raft.Knock", "knock_ports": "KnockPorts",
+	"knock": "Raft.Knock", "knock_ports": "KnockPorts", "verify_interval": "Cloud.VerifyEvery",
 	"virtual_routes": "Routes", "virtual_rules": "Rules", "track_group": "TrackGroups",
 	"static_ipaddress": "Static", "static_routes": "Static", "static_rules": "Static",
 	"notification_email": "To", "notify_fifo": "FIFOs", "notify_fifo_script": "Script", "vrrp_notify_fifo": "FIFOs", "vrrp_notify_fifo_script": "Script",

@@ -48,6 +48,8 @@ type recipe struct {
 	edit func(s *site, command string) string
 	// events changes the common table, where an event has other steps or limits for this application.
 	events func(common []recipeEvent) []recipeEvent
+	// servesLate means that the application passes its check some seconds before it serves.
+	servesLate bool
 	// migrateFlags are added to "raftvip migrate" on both machines.
 	migrateFlags string
 	// short is a pattern of the events that CI runs.

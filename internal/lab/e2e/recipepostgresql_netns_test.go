@@ -24,7 +24,7 @@ const patronictl = "patronictl -c /etc/patroni/config.yml "
 
 func TestRecipePostgreSQL(t *testing.T) {
 	runRecipe(t, recipe{
-		page: "docs/recipes/postgresql.md", service: "patroni", lab: netlab.Options{Nodes: 3}, short: "transfer",
+		page: "docs/recipes/postgresql.md", service: "patroni", servesLate: true, lab: netlab.Options{Nodes: 3}, short: "transfer",
 		migrateFlags: "--force", // each machine serves an address
 		client:       func(s *site) appClient { return &postgresClient{host: s.lab.Client(0)} },
 		events:       patroniEvents,

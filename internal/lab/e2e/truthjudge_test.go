@@ -45,6 +45,8 @@ type account struct {
 	history  map[string][]api.Move    // by node
 	// blind are the periods in which the test has done something that raftvip cannot know.
 	blind []blindPeriod
+	// servesLate permits the excuse passesEarly.
+	servesLate bool
 }
 
 // An arrival is the moment at which the client's packets for an address begin to go to another machine.
@@ -119,6 +121,18 @@ func (a account) blindSpotIn(p period) blindSpot {
 	return ""
 }
 
+// blindSpotFor is blindSpotIn if the blind periods cover at least a part of p.
+func (a account) blindSpotFor(p period, part time.Duration) blindSpot {
+	var all []period
+	for _, b := range a.blind {
+		all = append(all, period{max(b.from, p.from), min(b.to, p.to)})
+	}
+	if covered(all) < part {
+		return ""
+	}
+	return a.blindSpotIn(p)
+}
+
 // greenOutages finds "healthy" after statusLag without service.
 func (a account) greenOutages(node string) (all []untruth) {
 	for _, gap := range a.gaps() {
@@ -130,7 +144,7 @@ func (a account) greenOutages(node string) (all []untruth) {
 				alarm = v
 			case v.from-gap.from > statusLag:
 				u := untruth{gap, fmt.Sprintf("a green outage: no service %v, but at %.1f s %s said %q", gap, v.from.Seconds(), node, v.Health), a.blindSpotIn(v.period)}
-				if clearedEarly := alarm.State != "" && gap.to-alarm.to <= statusLag; clearedEarly && u.excuse == "" {
+				if clearedEarly := alarm.State != "" && gap.to-alarm.to <= statusLag; clearedEarly && a.servesLate && u.excuse == "" {
 					u.from, u.excuse = alarm.to, passesEarly
 				}
 				all = append(all, u)
@@ -182,7 +196,7 @@ func (a account) understatedGaps(node string) (all []untruth) {
 			continue
 		}
 		if stated := a.statedWithin(near, a.history[node]); stated < gap.length()/2 {
-			u := untruth{gap, fmt.Sprintf("an understated gap: no service %v, but the history of %s accounts for %v", gap, node, stated), a.blindSpotIn(gap)}
+			u := untruth{gap, fmt.Sprintf("an understated gap: no service %v, but the history of %s accounts for %v", gap, node, stated), a.blindSpotFor(gap, gap.length()/2-stated)}
 			if slices.ContainsFunc(a.history[node], func(m api.Move) bool { return a.isUnwitnessed(m, near) }) {
 				u.excuse = unwitnessed
 			}
@@ -287,11 +301,12 @@ func TestJudgeOfStatusAndHistory(t *testing.T) {
 		{"two moves with one entry", ".2.2", "hhhh", move(2, api.Move{}), "missed move", 0},
 		{"a true gap", ".xxxx2", "hhhhhh", move(5, api.Move{Gap: 3}), "<nil>", 0},
 		{"a small gap", ".xxxx2", "hhhhhh", move(5, api.Move{Gap: 0.003}), "understated", 0},
+		{"a blind spot only touches a gap", ".xxxx2", "hHhhhh", move(5, api.Move{}), "understated", 0},
 		{"a slow check", ".xxxx2", "hhhhhh", move(5, api.Move{Failing: 3}), "<nil>", 0},
 		{"slow hooks", ".xxxx2", "hhhhhh", move(1, api.Move{Hooks: 3}), "<nil>", 0},
 		{"a figure for another time", ".xxxx2", "hhhhhh", move(5, api.Move{Hooks: 9}), "understated", 0},
 	} {
-		a := account{began: began, verdicts: make(map[string][]saidVerdict), history: map[string][]api.Move{"lb1": c.history}}
+		a := account{began: began, servesLate: true, verdicts: make(map[string][]saidVerdict), history: map[string][]api.Move{"lb1": c.history}}
 		for i := range len(c.client) {
 			r := requestResult{at: time.Duration(i) * time.Second}
 			switch c.client[i] {
