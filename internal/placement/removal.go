@@ -59,7 +59,10 @@ type Removal struct {
 // Group returns the name of the instance's ownership group.
 func (r Removal) Group() string { return groupName(r.From) }
 
-func (r Removal) isEmpty() bool { return !r.Whole && len(r.Gone)+len(r.Moved) == 0 }
+// OnlyMoves reports whether the cluster keeps the instance and all of its addresses.
+func (r Removal) OnlyMoves() bool { return !r.Whole && len(r.Gone) == 0 }
+
+func (r Removal) isEmpty() bool { return r.OnlyMoves() && len(r.Moved) == 0 }
 
 // covers reports whether the removal takes an address from its instance.
 func (r Removal) covers(a state.Address) bool {

@@ -35,7 +35,8 @@ func (srv *Server) Pending(ctx context.Context, in api.ConfigureRequest) ([]stri
 			return nil, err
 		}
 	}
-	_, why := srv.heldBack(ctx, s, removals)
+	// With the owner's consent, the operator need not wait for a third member that is away.
+	_, why := srv.heldBack(ctx, s, removals, func(absent string, r placement.Removal) bool { return cmp.Or(srv.leaderOf(r.Group()), absent) == absent })
 	return why, nil
 }
 
@@ -43,7 +44,7 @@ func (srv *Server) Pending(ctx context.Context, in api.ConfigureRequest) ([]stri
 // must wait, rest is what an owner applies meanwhile, or nil.
 func (srv *Server) PendingUnattended(ctx context.Context, in api.ConfigureRequest) (rest *api.ConfigureRequest, why []string) {
 	s := srv.Node.Known()
-	held, why := srv.heldBack(ctx, s, placement.Removals(s.Instances, srv.proposed(s, in)))
+	held, why := srv.heldBack(ctx, s, placement.Removals(s.Instances, srv.proposed(s, in)), func(string, placement.Removal) bool { return true })
 	owns := slices.ContainsFunc(s.Instances, func(in state.Instance) bool { return srv.leads(cmp.Or(in.Group, state.DefaultGroup)) })
 	if len(held) == 0 || !owns || len(in.Released) > 0 {
 		return nil, why
@@ -80,15 +81,18 @@ type objection struct {
 	err    error // why the member cannot be asked
 }
 
+// An absenceRule says whether a member that cannot be asked, by ID, holds a removal back.
+type absenceRule func(absent string, r placement.Removal) bool
+
 // heldBack returns the removals that other members hold back, and a sentence about one such member: the owner if possible.
-func (srv *Server) heldBack(ctx context.Context, s *state.State, removals []placement.Removal) (held []placement.Removal, why []string) {
+func (srv *Server) heldBack(ctx context.Context, s *state.State, removals []placement.Removal, holds absenceRule) (held []placement.Removal, why []string) {
 	if len(removals) == 0 {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, filedWithin)
 	defer cancel()
 	others := slices.DeleteFunc(s.SortedNodes(), func(n state.NodeRecord) bool { return n.Witness || n.ID == srv.Node.Self().NodeID })
-	for _, o := range inParallel(others, func(n state.NodeRecord) objection { return srv.askAbout(ctx, s, n, removals) }) {
+	for _, o := range inParallel(others, func(n state.NodeRecord) objection { return srv.askAbout(ctx, s, n, removals, holds) }) {
 		if len(o.held) > 0 && (why == nil || srv.isOwners(o)) {
 			why = []string{srv.explain(o)}
 		}
@@ -99,7 +103,7 @@ func (srv *Server) heldBack(ctx context.Context, s *state.State, removals []plac
 
 func (srv *Server) isOwners(o objection) bool { return srv.leaderOf(o.held[0].Group()) == o.member.ID }
 
-func (srv *Server) askAbout(ctx context.Context, s *state.State, n state.NodeRecord, removals []placement.Removal) objection {
+func (srv *Server) askAbout(ctx context.Context, s *state.State, n state.NodeRecord, removals []placement.Removal, holds absenceRule) objection {
 	var filed placement.Filed
 	err := srv.Node.Call(ctx, n.Address, pathFiled, struct{}{}, &filed)
 	if errors.Is(err, errors.ErrUnsupported) {
@@ -108,7 +112,8 @@ func (srv *Server) askAbout(ctx context.Context, s *state.State, n state.NodeRec
 		filed = placement.FiledAsIn(s.Instances, addresses)
 	}
 	if err != nil {
-		return objection{member: n, held: removals, err: err}
+		passes := func(r placement.Removal) bool { return r.OnlyMoves() || !holds(n.ID, r) }
+		return objection{member: n, held: slices.DeleteFunc(slices.Clone(removals), passes), err: err}
 	}
 	return objection{member: n, held: filed.Holds(removals), path: display.Clean(filed.Path)}
 }
