@@ -342,8 +342,8 @@ cluster, which first checks that no other machine uses a new address.
 
 A file with an error changes nothing. Without --force, a file is refused if it would
 undo newer changes in the cluster, remove the last address, or leave no eligible node.
-On a standby, the removal of an address or an instance stays pending while another
-node's file still has it.`,
+On a standby, the removal of an address or an instance stays pending while the
+owner's file still has it.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return call(cmd, g, api.PathReload, in, func(r api.ReloadResult) string {
@@ -371,7 +371,7 @@ node's file still has it.`,
 			})
 		},
 	}
-	c.Flags().BoolVar(&in.Force, "force", false, "apply the file even if another machine answers for a new address, no address or eligible node remains, newer changes are undone, or another node's file still has a removed address or instance")
+	c.Flags().BoolVar(&in.Force, "force", false, "apply the file even if another machine answers for a new address, no address or eligible node remains, newer changes are undone, or the owner's file still has a removed address or instance")
 	c.Flags().BoolVar(&in.DryRun, "dry-run", false, "show what would change, and apply nothing")
 	g.jsonFlag(c)
 	return c

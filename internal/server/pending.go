@@ -22,7 +22,7 @@ const (
 	filedWithin        = 3 * time.Second
 )
 
-// Pending explains the removals in an operator's reload that must wait for other nodes' files. The owner
+// Pending explains the removals in an operator's reload that must wait for the owner's file. The owner
 // of a group needs no consent.
 func (srv *Server) Pending(ctx context.Context, in api.ConfigureRequest) ([]string, error) {
 	s := srv.Node.Known()
@@ -35,8 +35,9 @@ func (srv *Server) Pending(ctx context.Context, in api.ConfigureRequest) ([]stri
 			return nil, err
 		}
 	}
-	// With the owner's consent, the operator need not wait for a third member that is away.
-	_, why := srv.heldBack(ctx, s, removals, func(absent string, r placement.Removal) bool { return cmp.Or(srv.leaderOf(r.Group()), absent) == absent })
+	// The owner could apply the removal by a reload of its own, so its consent is enough.
+	mayOwn := func(member string, r placement.Removal) bool { return cmp.Or(srv.leaderOf(r.Group()), member) == member }
+	_, why := srv.heldBack(ctx, s, removals, mayOwn)
 	return why, nil
 }
 
@@ -81,18 +82,18 @@ type objection struct {
 	err    error // why the member cannot be asked
 }
 
-// An absenceRule says whether a member that cannot be asked, by ID, holds a removal back.
-type absenceRule func(absent string, r placement.Removal) bool
+// A consentRule says whether a removal needs the consent of a member, by ID.
+type consentRule func(member string, r placement.Removal) bool
 
 // heldBack returns the removals that other members hold back, and a sentence about one such member: the owner if possible.
-func (srv *Server) heldBack(ctx context.Context, s *state.State, removals []placement.Removal, holds absenceRule) (held []placement.Removal, why []string) {
+func (srv *Server) heldBack(ctx context.Context, s *state.State, removals []placement.Removal, needs consentRule) (held []placement.Removal, why []string) {
 	if len(removals) == 0 {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, filedWithin)
 	defer cancel()
 	others := slices.DeleteFunc(s.SortedNodes(), func(n state.NodeRecord) bool { return n.Witness || n.ID == srv.Node.Self().NodeID })
-	for _, o := range inParallel(others, func(n state.NodeRecord) objection { return srv.askAbout(ctx, s, n, removals, holds) }) {
+	for _, o := range inParallel(others, func(n state.NodeRecord) objection { return srv.askAbout(ctx, s, n, removals, needs) }) {
 		if len(o.held) > 0 && (why == nil || srv.isOwners(o)) {
 			why = []string{srv.explain(o)}
 		}
@@ -103,7 +104,11 @@ func (srv *Server) heldBack(ctx context.Context, s *state.State, removals []plac
 
 func (srv *Server) isOwners(o objection) bool { return srv.leaderOf(o.held[0].Group()) == o.member.ID }
 
-func (srv *Server) askAbout(ctx context.Context, s *state.State, n state.NodeRecord, removals []placement.Removal, holds absenceRule) objection {
+func (srv *Server) askAbout(ctx context.Context, s *state.State, n state.NodeRecord, removals []placement.Removal, needs consentRule) objection {
+	removals = slices.DeleteFunc(slices.Clone(removals), func(r placement.Removal) bool { return !needs(n.ID, r) })
+	if len(removals) == 0 {
+		return objection{}
+	}
 	var filed placement.Filed
 	err := srv.Node.Call(ctx, n.Address, pathFiled, struct{}{}, &filed)
 	if errors.Is(err, errors.ErrUnsupported) {
@@ -112,8 +117,7 @@ func (srv *Server) askAbout(ctx context.Context, s *state.State, n state.NodeRec
 		filed = placement.FiledAsIn(s.Instances, addresses)
 	}
 	if err != nil {
-		passes := func(r placement.Removal) bool { return r.OnlyMoves() || !holds(n.ID, r) }
-		return objection{member: n, held: slices.DeleteFunc(slices.Clone(removals), passes), err: err}
+		return objection{member: n, held: slices.DeleteFunc(removals, placement.Removal.OnlyMoves), err: err}
 	}
 	return objection{member: n, held: filed.Holds(removals), path: display.Clean(filed.Path)}
 }
