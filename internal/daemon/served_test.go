@@ -292,3 +292,20 @@ func TestRequiredURLSelectsTheOwnerWithoutAFile(t *testing.T) {
 		w.AwaitOwner(daemontest.VIP, p.second)
 	})
 }
+
+func TestOutageOfAStandInReachesThePeersHistory(t *testing.T) {
+	withServedPair(t, nil, func(t *testing.T, p servedPair) {
+		p.second.Units.Set(haproxy, false)
+		powerOn := p.first.PowerOff()
+		time.Sleep(5 * time.Second)
+		powerOn()
+		p.AwaitOwner(daemontest.VIP, p.first)
+		time.Sleep(20 * time.Second)
+		for _, m := range []*daemontest.Machine{p.first, p.second} {
+			history := daemontest.Must[[]api.Move](m, api.PathHistory, struct{}{})
+			if long := slices.DeleteFunc(slices.Clone(history), func(e api.Move) bool { return !e.Outage || e.From != p.second.Name || e.Gap < 4 }); len(long) != 1 {
+				t.Errorf("the history of %v is %+v", m, history)
+			}
+		}
+	})
+}

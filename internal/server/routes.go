@@ -33,6 +33,7 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	api.Handle(control, api.PathReload, func(ctx context.Context, in api.ReloadRequest) (api.ReloadResult, error) {
 		return srv.Daemon.Reload(ctx, in)
 	})
+	api.HandlePeer(node, pathOutage, srv.acceptOutage)
 	api.HandlePeer(node, pathFiled, func(context.Context, struct{}) (placement.Filed, error) { return srv.File.Filed(), nil })
 	api.HandlePeer(node, pathFiledAddresses, func(context.Context, struct{}) ([]netip.Addr, error) { return srv.File.Filed().Addresses(), nil })
 	api.Handle(control, api.PathLeave, srv.LeaveCluster)

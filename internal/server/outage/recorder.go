@@ -33,6 +33,7 @@ type Group struct {
 	Last state.Move
 	// Leading and StandIn are as in group.Standing.
 	Leading, StandIn bool
+	Leader           string // node ID, or ""
 	Apply            func(context.Context, state.Command) error
 }
 
@@ -46,6 +47,7 @@ type Source struct {
 	Reports  func() map[string]health.Seen
 	Problems func() []api.Problem
 	Writable func() bool // this node's disk
+	Offer    func(ctx context.Context, leader string, o Offer) error
 }
 
 type recorder struct {
@@ -57,11 +59,13 @@ type recorder struct {
 	// explained is the sequence number of each group's last move whose cause is known.
 	explained map[string]uint64
 	takeovers map[string]takeover // by the group's ID
+	// offered is the end of the last outage that a leader was offered, likewise.
+	offered map[string]time.Time
 }
 
 // Record keeps the history of the services until ctx ends.
 func (l *Log) Record(ctx context.Context, from Source, log *slog.Logger) {
-	r := recorder{Source: from, outages: l, log: log, explained: make(map[string]uint64), takeovers: make(map[string]takeover)}
+	r := recorder{Source: from, outages: l, log: log, explained: make(map[string]uint64), takeovers: make(map[string]takeover), offered: make(map[string]time.Time)}
 	for ctx.Err() == nil {
 		changed, reports := r.Changed(), r.Reports()
 		var again <-chan time.Time
@@ -163,12 +167,15 @@ func (r *recorder) explainMove(ctx context.Context, t Group, reports map[string]
 // record writes the outages that are over, and reports whether this node has to come back to any.
 func (r *recorder) record(ctx context.Context, t Group) (pending bool) {
 	all := r.outages.unrecorded(t.Name, t.State.Moves, time.Now())
+	if !t.Leading {
+		return r.offer(ctx, t, all)
+	}
 	for _, o := range all {
 		if o.over(time.Now()) {
 			r.write(ctx, t, state.Command{Move: new(o.entry())})
 		}
 	}
-	return len(all) > 0 && t.Leading
+	return len(all) > 0
 }
 
 // write changes the history, if this node leads. A failed write would end its term, and so move the addresses.

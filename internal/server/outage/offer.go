@@ -1,0 +1,60 @@
+package outage
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/display"
+)
+
+// The leader has not seen an outage that happened while it was away. The node that had it offers the entry.
+
+// offerAfter lets a leader that has seen the outage write it first.
+const offerAfter = 2 * time.Second
+
+// An Offer is an outage of the node that sends it.
+type Offer struct {
+	Group  string        `json:"group"`
+	Node   string        `json:"node"`
+	Reason string        `json:"reason"`
+	From   time.Time     `json:"from"`
+	Length time.Duration `json:"length"`
+	Served time.Duration `json:"served"`
+}
+
+// offer sends this node's own outages to another leader, and reports whether it has to come back to any.
+func (r *recorder) offer(ctx context.Context, t Group, all []outage) (pending bool) {
+	if len(all) == 0 || t.Leader == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, recordWithin)
+	defer cancel()
+	for _, o := range all {
+		if o.node != r.Cluster().Nodes[r.Self].Name || !o.until.After(r.offered[t.ID]) {
+			continue
+		}
+		if !o.over(time.Now().Add(-offerAfter)) {
+			return true
+		}
+		err := r.Offer(ctx, t.Leader, Offer{o.group, o.node, o.reason, o.from, o.until.Sub(o.from), o.served})
+		if err != nil && !errors.Is(err, errors.ErrUnsupported) { // releases before 0.6.0 take no offers
+			return true
+		}
+		r.offered[t.ID] = o.until
+	}
+	return false
+}
+
+// Accept is the leader's side of an offer. If it cannot write the entry, the sender goes on showing it.
+func (s Source) Accept(ctx context.Context, in Offer, log *slog.Logger) {
+	o := outage{group: in.Group, node: display.Clean(in.Node), reason: display.Clean(in.Reason), from: in.From, until: in.From.Add(in.Length), served: in.Served}
+	r := recorder{Source: s, log: log}
+	for _, t := range s.Groups() {
+		if t.Name == o.group && o.notable() && !o.recordedIn(t.State.Moves) {
+			r.write(ctx, t, state.Command{Move: new(o.entry())})
+		}
+	}
+}
