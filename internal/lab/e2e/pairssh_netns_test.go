@@ -63,7 +63,7 @@ func TestOneCommandSetsUpAnSSHRegister(t *testing.T) {
 	set := func(n *Node, args, want string) string {
 		t.Helper()
 		out, _ := shell(t.Context(), dir, n.CommandLine("tiebreak", "set", args)+" 2>&1; echo exit $?", "PATH="+dir+"/bin:"+os.Getenv("PATH"))
-		if !strings.Contains(out, want) || strings.HasSuffix(out, "exit 0\n") != strings.HasPrefix(want, "two nodes never") {
+		if !strings.Contains(out, want) || strings.HasSuffix(out, "exit 0\n") != strings.HasPrefix(want, "at most one") {
 			t.Fatalf("set %s: want %q:\n%s\n%s", args, want, out, servers.Tail(1000))
 		}
 		return out
