@@ -74,7 +74,8 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 			return d.runners.Run(ctx, s.context(phaseAddresses), s.context(phaseCluster))
 		}},
 		{"tie-breaker", phaseOwnership, infallible(d.tiebreak.Run)},
-		{"third vote", phaseConnections, infallible(d.tiebreak.Leave)},
+		// Passing the vote takes a timeout. notify_stop does not wait for that, because the successor's hooks wait for notify_stop.
+		{"third vote", phaseAddresses, infallible(func(context.Context) { d.tiebreak.Leave(s.context(phaseConnections)) })},
 		{"ready", phaseOwnership, infallible(func(ctx context.Context) { d.signalReady(ctx, d.runners.HasTurned, ready); <-ctx.Done() })},
 	}
 	if k := d.kernel; !k.Witness() {
