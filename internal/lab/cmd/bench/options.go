@@ -97,7 +97,7 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	f.StringVar(&o.older, "older", "", "also measure this `PROGRAM`, an older raftvip, in gaps, moves, loss, link, idle, groups, reaction and interfaces")
 	f.BoolVar(&o.headline, "headline", false, "only loss, a full link, the moves of a restart, 1 and 64 groups, and three idle nodes")
 	f.BoolVar(&o.manual, "manual", false, "measure what the manual quotes, in place of -sections")
-	f.StringVar(&o.publish, "publish", "", "measure nothing; write this JSON `REPORT` of -manual, or of the sections reaction and interfaces, into README.md and docs/performance.md")
+	f.StringVar(&o.publish, "publish", "", "measure nothing; write this JSON `REPORT` of -manual, or of the sections reaction, interfaces and cloud, into README.md and docs/performance.md")
 	f.DurationVar(&o.threshold, "stall", 10*time.Millisecond, "how long the machine may stand still in a clean trial; 5ms at least")
 	f.StringVar(&o.out, "out", "bin/bench", "where DATE-COMMIT.md and .json are written")
 	f.StringVar(&o.commit, "commit", "", "what is measured (default: ask git)")

@@ -30,8 +30,8 @@ func publish(file, root string) error {
 	if err := json.Unmarshal(data, &r); err != nil {
 		return fmt.Errorf("read %s: %w", file, err)
 	}
-	if !r.isManual() && !r.renews("reaction") && !r.renews("interfaces") {
-		return fmt.Errorf("%s is not from a run with -manual, and has neither of the sections reaction and interfaces", file)
+	if !slices.ContainsFunc([]string{"reaction", "interfaces", "cloud"}, r.renews) {
+		return fmt.Errorf("%s is not from a run with -manual, and has none of the sections reaction, interfaces and cloud", file)
 	}
 	for _, page := range publishedPages {
 		path := filepath.Join(root, page)
@@ -52,7 +52,7 @@ func publish(file, root string) error {
 
 func (r *report) isManual() bool { return slices.Contains(r.Flags, "-manual") }
 
-// renews reports whether the report has figures for a block. The blocks of two sections name their own run, so a
+// renews reports whether the report has figures for a block. The blocks of three sections name their own run, so a
 // short run can renew them alone.
 func (r *report) renews(block string) bool {
 	switch {
@@ -60,6 +60,8 @@ func (r *report) renews(block string) bool {
 		return true
 	case block == "reaction", block == "memory", block == "headline":
 		return len(r.Reaction.Crashes) > 0
+	case block == "cloud":
+		return len(r.Cloud) > 0
 	}
 	return block == "interfaces" && len(r.Interfaces) > 0
 }
@@ -89,7 +91,7 @@ func (r *report) fill(page string) (_ string, err error) {
 	writers := map[string]func(io.Writer){
 		"headline": r.publishHeadline, "run": r.publishRun, "failover": r.publishFailover, "moves": r.publishMoves,
 		"service": r.Service.without(servedPacemaker).table().write, "loss": r.publishLoss, "idle": r.publishIdle, "groups": r.publishGroups,
-		"connections": r.Connections.writeTables, "cloud": r.Cloud.table().write, "pacemaker": r.publishPacemaker,
+		"connections": r.Connections.writeTables, "cloud": r.withRun(r.Cloud.table().write), "pacemaker": r.publishPacemaker,
 		"reaction": r.withRun(r.Reaction.writeTables), "memory": r.Reaction.writeMemory, "interfaces": r.withRun(r.Interfaces.table().write),
 	}
 	if !block.MatchString(page) {
