@@ -268,14 +268,20 @@ func (p *Proc) Tree() []int {
 // SignalTree sends a signal to the program and its descendants, parents first. A
 // daemon in several processes, as keepalived, is only frozen when all are.
 func (p *Proc) SignalTree(s syscall.Signal) error {
-	tree := p.Tree()
-	if err := p.Signal(s); err != nil {
+	tree, first := p.Tree(), s
+	if s == syscall.SIGKILL { // a child of keepalived that outlives it for a moment cleans up
+		first = syscall.SIGSTOP
+	}
+	if err := p.Signal(first); err != nil {
 		return err
 	}
 	for _, pid := range tree[1:] {
 		if err := unix.Kill(pid, s); err != nil && err != unix.ESRCH {
 			return fmt.Errorf("send %v to pid %d of %s: %w", s, pid, p.name, err)
 		}
+	}
+	if first != s {
+		return p.Signal(s)
 	}
 	return nil
 }
