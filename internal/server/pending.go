@@ -36,7 +36,9 @@ func (srv *Server) Pending(ctx context.Context, in api.ConfigureRequest) ([]stri
 		}
 	}
 	// The owner could apply the removal by a reload of its own, so its consent is enough.
-	mayOwn := func(member string, r placement.Removal) bool { return cmp.Or(srv.leaderOf(r.Group()), member) == member }
+	mayOwn := func(member string, r placement.Removal) bool {
+		return cmp.Or(srv.leaderOf(r.Group()), member) == member
+	}
 	_, why := srv.heldBack(ctx, s, removals, mayOwn)
 	return why, nil
 }
