@@ -177,7 +177,9 @@ func (c *OpenStack) Holders() map[string]string {
 	defer c.mu.Unlock()
 	all := make(map[string]string)
 	for _, f := range c.floating {
-		all[f.Address] = *f.Port
+		if f.Port != nil {
+			all[f.Address] = *f.Port
+		}
 	}
 	for _, pair := range c.ports["a"].Pairs {
 		all[pair["ip_address"]] = "a"
