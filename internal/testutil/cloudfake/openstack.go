@@ -77,7 +77,7 @@ func NewOpenStack(floating []string, pairs ...string) *OpenStack {
 	c.handle("GET /network/v2.0/floatingips", func(r *http.Request) answer {
 		all := []*neutronFloating{}
 		for _, f := range c.floating {
-			if a := r.FormValue("floating_ip_address"); a == f.Address || a == "" && r.FormValue("port_id") == *f.Port {
+			if a := r.FormValue("floating_ip_address"); a == f.Address || a == "" && f.isOn(r.FormValue("port_id")) {
 				all = append(all, f)
 			}
 		}
@@ -160,7 +160,7 @@ func (c *OpenStack) updateFloating(r *http.Request) answer {
 		var to struct{ FloatingIP neutronFloating }
 		read(r, &to)
 		for _, other := range c.floating { // see the exception of this name in neutron-lib
-			if other != f && *other.Port == *to.FloatingIP.Port {
+			if other != f && other.isOn(*to.FloatingIP.Port) {
 				return says(http.StatusConflict, object{"NeutronError": object{"type": "FloatingIPPortAlreadyAssociated"}})
 			}
 		}
@@ -170,6 +170,8 @@ func (c *OpenStack) updateFloating(r *http.Request) answer {
 	}
 	return says(http.StatusNotFound, object{"NeutronError": object{"type": "FloatingIPNotFound", "message": "Floating IP could not be found"}})
 }
+
+func (f *neutronFloating) isOn(port string) bool { return f.Port != nil && *f.Port == port }
 
 // Holders says which port has each floating IP, and what machine a may use.
 func (c *OpenStack) Holders() map[string]string {
