@@ -37,3 +37,16 @@ func TestRepeatedOutagesKeepTheirOwnBeginnings(t *testing.T) {
 		t.Errorf("the outages began at %v, want %v", began, want)
 	}
 }
+
+func TestOutageOfANewOwnerBeginsAtItsTakeover(t *testing.T) {
+	took := time.Now()
+	all := []Group{{Name: "default", Last: state.Move{To: "lb2", At: took}}}
+	for _, c := range []struct {
+		owner       string
+		found, want time.Duration
+	}{{"lb2", outagePoll, 0}, {"lb2", time.Second, time.Second}, {"lb1", outagePoll, outagePoll}} {
+		if got := beginning(took.Add(c.found), "default", c.owner, all).Sub(took); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}

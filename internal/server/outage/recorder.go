@@ -108,12 +108,24 @@ func (r *recorder) observe(reports map[string]health.Seen) {
 			case verdict.PortOutage(p):
 				from = now.Add(-knock.ClosedAfter)
 			default:
-				from = now
+				from = beginning(now, group, p.Node, r.Groups())
 			}
 			r.outages.add(outage{group: group, node: p.Node, reason: p.Text, from: from, until: now})
 			r.failing[group] = now
 		}
 	}
+}
+
+// beginning returns when an outage began that this node has just found. An owner that has taken over since the
+// previous look has not served at all.
+func beginning(now time.Time, group, owner string, all []Group) time.Time {
+	for _, t := range all {
+		age := now.Sub(t.Last.At)
+		if justTookOver := t.Last.To == owner && 0 < age && age <= 2*outagePoll; justTookOver && t.Name == group {
+			return t.Last.At
+		}
+	}
+	return now
 }
 
 // anyTrouble reports whether a service is down or a port closed. It costs far less than the status.
