@@ -95,7 +95,9 @@ func (b *bench) bridgePorts(ctx context.Context, nodes []crowdedNode) error {
 		}
 	}
 	ports := fmt.Sprint(b.interfaces, " bridge ports")
-	if err := errors.Join(pause(ctx, 2*calm), measureCPU(nodes, ports, cpuPercent, rest)); err != nil {
+	// The bridge sends one more event for each port when its forward delay ends. That is no rest.
+	const forwardDelay = 15 * time.Second
+	if err := errors.Join(pause(ctx, forwardDelay+calm), measureCPU(nodes, ports, cpuPercent, rest)); err != nil {
 		return err
 	}
 	err := measureCPU(nodes, ports, "CPU while one comes or goes each second, %", func() error { return churn(ctx, nodes, b.idleFor) })
