@@ -239,7 +239,7 @@ E2E = RAFTVIP_NETNS=1 $(GO) test ./internal/lab/e2e -v -timeout 0
 # RECIPE and EVENTS are patterns, such as RECIPE=Redis EVENTS=power.
 EVENTS ?= .
 recipes:
-	RAFTVIP_RECIPE_EVENTS='$(EVENTS)' $(E2E) -tags nightly -count=1 -parallel 3 -run '^TestRecipe$(RECIPE)'
+	RAFTVIP_RECIPE_EVENTS='$(EVENTS)' $(E2E) -tags nightly -count=1 -parallel 2 -run '^TestRecipe$(RECIPE)'
 
 # connections runs the tests of open connections in each setting, with the variants that CI leaves out; needs root.
 connections:
