@@ -179,9 +179,12 @@ test-privileged:
 need-root:
 	@[ "$$(id -u)" = 0 ] || { echo "error: these tests make network namespaces and need root" >&2; exit 1; }
 
+# These two take as long as all others together, so they start first.
+SLOWEST := ./vip/guard/ ./internal/lab/trial/
+
 # In internal/daemon only FuzzAPI needs root, and test-full runs the rest.
 test-kernel-packages: need-root
-	$(AS_ROOT) -p 3 $(filter-out $(E2E_DIR) ./internal/daemon/,$(PRIVILEGED))
+	$(AS_ROOT) -p 3 $(SLOWEST) $(filter-out $(SLOWEST) $(E2E_DIR) ./internal/daemon/,$(PRIVILEGED))
 	$(AS_ROOT) -run FuzzAPI ./internal/daemon/
 
 test-e2e: need-root

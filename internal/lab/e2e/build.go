@@ -32,7 +32,7 @@ func Build(ctx context.Context, dir string) (string, error) {
 		return path, nil
 	}
 	path := filepath.Join(dir, "raftvip")
-	args := []string{"build", "-o", path}
+	args := []string{"build", "-ldflags", "-s -w", "-o", path}
 	if os.Getenv(EnvRace) == "1" {
 		args = append(args, "-race")
 	}
