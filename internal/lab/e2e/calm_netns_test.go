@@ -27,9 +27,11 @@ func lengthOf(t *testing.T, name, otherwise string) time.Duration {
 type strain struct {
 	name string
 	do   func(s *site)
-	// moves are those that it asks for, and alarm is a text that status may have while it lasts.
+	// moves are those that it asks for, and alarm is a text that status must have while it lasts.
 	moves int
 	alarm string
+	// served makes the alarm optional: clients queue, but HAProxy keeps accepting them.
+	served bool
 }
 
 const clientsWait = "new clients wait"
@@ -45,7 +47,8 @@ var strains = []strain{
 		})
 	}},
 	{name: "planned moves", moves: 2, do: func(s *site) { s.underLoad(s.transferAndBack) }},
-	{name: "overload that fills the queue", alarm: clientsWait, do: func(s *site) { s.wrk("/", 600, "--header", "Connection: close") }},
+	{name: "overload by short requests", alarm: clientsWait, served: true, do: func(s *site) { s.wrk("/", 600, "--header", "Connection: close") }},
+	{name: "overload that fills the queue", alarm: clientsWait, do: func(s *site) { s.wrk("/download", 600) }},
 	{name: "all sessions in use", alarm: clientsWait, do: func(s *site) { s.wrk("/download", 110) }},
 	{name: "all sessions idle", alarm: clientsWait, do: func(s *site) {
 		for range 110 {
@@ -59,8 +62,9 @@ var strains = []strain{
 
 func (s *site) wrk(path string, connections int, more ...string) {
 	argv := slices.Concat([]string{"wrk", "--threads", "1", "--duration", "12s", "--connections", strconv.Itoa(connections)}, more)
-	if out, err := s.lab.Client(0).Exec(s.ctx, append(argv, "http://"+documentedVIP.String()+path)...); err != nil {
-		s.t.Errorf("wrk: %v\n%s", err, out)
+	out, err := s.lab.Client(0).Exec(s.ctx, append(argv, "http://"+documentedVIP.String()+path)...)
+	if s.t.Log(out); err != nil {
+		s.t.Errorf("wrk: %v", err)
 	}
 }
 
@@ -78,7 +82,7 @@ func (s *site) historyEntries() int {
 	return len(all)
 }
 
-// newStrainedSite starts an HAProxy that little load overwhelms: it has 100 sessions, and takes 200 ms for a request.
+// newStrainedSite starts an HAProxy that little load overwhelms: it has 100 sessions, and a queue of 128.
 func newStrainedSite(t *testing.T, timeout string) *site {
 	r := checkedHAProxy()
 	checked := r.edit
@@ -86,7 +90,7 @@ func newStrainedSite(t *testing.T, timeout string) *site {
 		return strings.NewReplacer(
 			" --check http://127.0.0.1/", "", // it would time out, and rightly move the address
 			"maxconn 4000", "maxconn 100",
-			"retries 0", "backlog 128\n    tcp-request inspect-delay 200ms\n    tcp-request content accept if WAIT_END",
+			"retries 0", "backlog 128",
 			"systemctl enable haproxy", fmt.Sprintf("printf 'raft {\\n heartbeat_timeout %s\\n}\\n' >%s && systemctl enable haproxy", timeout, ownFile),
 		).Replace(checked(s, command))
 	}
@@ -124,7 +128,7 @@ func TestNoFalseAlarmOrMove(t *testing.T) {
 			strain.do(s)
 			time.Sleep(statusLag)
 			stop()
-			if strain.alarm != "" && !alarmed {
+			if mustAlarm := strain.alarm != "" && !strain.served; mustAlarm && !alarmed {
 				t.Errorf("%s: new clients were not served, and status did not say so", strain.name)
 			}
 			if s.historyEntries()-before != strain.moves {
