@@ -74,9 +74,11 @@ func (a *Announcers) publish(now time.Duration) {
 
 // sameProgress compares what other nodes and the tie-breaker wait for.
 func sameProgress(a, b api.Announcer) bool {
-	sameMove := a.Wanted == b.Wanted && a.Here == b.Here && a.Settling == b.Settling && a.Unassigned == b.Unassigned
-	sameAnswer := a.Class == b.Class && a.Checked.Equal(b.Checked) && slices.Equal(a.Names, b.Names)
-	return !a.ByAPI || sameMove && sameAnswer
+	sameMove := a.Wanted == b.Wanted && a.Settling == b.Settling
+	samePlace := a.Here == b.Here && a.Unassigned == b.Unassigned
+	sameAnswer := a.Class == b.Class && a.Checked.Equal(b.Checked)
+	sameNames := slices.Equal(a.Names, b.Names)
+	return !a.ByAPI || sameMove && samePlace && sameAnswer && sameNames
 }
 
 // obstacle returns why the addresses are not, or could not be, delivered to this node, or "".

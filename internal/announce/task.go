@@ -155,7 +155,8 @@ func (a *Announcers) applyAnswer(t *task, round uint64, verb message.Verb, answe
 		if mayRecover := t.flight.unfit && answer.Error.Class != message.Config; mayRecover {
 			t.flight.at = t.retryAt(t.flight.at, now, took, answer)
 		}
-		if unnamed := t.byProvider && t.report.Names == nil; unnamed && answer.OK && !a.closed {
+		unnamed := t.byProvider && t.report.Names == nil
+		if canRead := answer.OK && !a.closed; unnamed && canRead {
 			a.learnNames(t)
 		}
 	case round != t.schedule.round:

@@ -58,6 +58,9 @@ type look struct {
 	vacant bool
 }
 
+// repeated reports whether enough reads in a row have shown the place.
+func (l look) repeated() bool { return l.times >= missesToLose }
+
 // follow applies whether the peer is missing. delivered means that the provider has confirmed this owner.
 func (t turn) follow(now time.Duration, apart, delivered bool, timeout time.Duration) turn {
 	if apart && !t.apart {
@@ -111,15 +114,17 @@ func (t turn) saw(now time.Duration, p place, verify, gap time.Duration) turn {
 		t.unseenUntil = 0
 	}
 	trustedFrom := max(t.staleUntil, t.unseenUntil)
-	if mayBeStale := t.here && p != placeHere && now < trustedFrom; mayBeStale {
+	seemsGone := t.here && p != placeHere
+	if mayBeStale := seemsGone && now < trustedFrom; mayBeStale {
 		t.at = min(t.at, trustedFrom)
 		return t
 	}
 	t.here, t.times = p == placeHere, t.times+1
 	peerMayBeMoving := p == placeNowhere && now < t.first+gap
-	t.vacant = t.times >= missesToLose && (p == placeStranger || p == placeNowhere) && !peerMayBeMoving
+	withNeitherNode := p == placeStranger || p == placeNowhere
+	t.vacant = withNeitherNode && t.repeated() && !peerMayBeMoving
 	switch {
-	case t.times < missesToLose:
+	case !t.repeated():
 		t.at = now + firstPause
 	case peerMayBeMoving:
 		t.at = min(t.at, t.first+gap)
@@ -132,7 +137,7 @@ func (t turn) unread(now time.Duration, e *message.Error, verify time.Duration) 
 	t.asked, t.reached, t.vacant = false, e.Class.Passing(), false
 	t.count++
 	pause := doubled(firstPause, t.count, verify)
-	if e.Class == message.Retryable && !t.used {
+	if awaitsAPI := e.Class == message.Retryable && !t.used; awaitsAPI {
 		t.at = now + min(pause, reachAgain)
 	} else {
 		t.at = now + max(pause, pauseAfter(e, 1))
@@ -156,8 +161,9 @@ func (t turn) sight() Sight {
 	if !t.apart {
 		return Sight{}
 	}
-	withPeer := t.place == placePeer && t.times >= missesToLose
-	return Sight{Here: t.here, MayAsk: t.reached && t.mayAsk(), Vacant: t.vacant && t.place == placeNowhere, Lost: t.used && withPeer}
+	withPeer := t.place == placePeer && t.repeated()
+	unassigned := t.vacant && t.place == placeNowhere
+	return Sight{Here: t.here, MayAsk: t.reached && t.mayAsk(), Vacant: unassigned, Lost: t.used && withPeer}
 }
 
 func (s Sight) and(o Sight) Sight {

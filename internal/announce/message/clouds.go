@@ -101,12 +101,17 @@ func (a Address) way() string {
 
 // RemovedFirst reports whether no machine has the address for a part of each move.
 func (a Address) RemovedFirst() bool {
-	return a.way() == "alias_ip" || a.way() == "nic_ip" || a.Address.Is6() && (a.way() == "private_ip" || a.way() == "reserved_ip")
+	always := a.way() == "alias_ip" || a.way() == "nic_ip"
+	onlyIPv6 := a.way() == "private_ip" || a.way() == "reserved_ip"
+	return always || onlyIPv6 && a.Address.Is6()
 }
 
 // Translated reports whether the provider rewrites the destination of packets, so that none arrives for the address itself.
 func (a Address) Translated(driver string) bool {
-	return a.way() == "elastic_ip" || a.way() == "reserved_ip" && a.Address.Is4() || a.way() == "floating_ip" && driver == "openstack"
+	byAWS := a.way() == "elastic_ip"
+	byDigitalOcean := a.way() == "reserved_ip" && a.Address.Is4()
+	byOpenStack := a.way() == "floating_ip" && driver == "openstack"
+	return byAWS || byDigitalOcean || byOpenStack
 }
 
 // UsualWay returns the word of the Way in which a driver moves an address if the operator names none.
