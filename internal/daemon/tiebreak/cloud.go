@@ -145,6 +145,9 @@ func notByARP(instance string, announcers []config.Announcer) error {
 	return fmt.Errorf("%s: instance %s is announced by %s, so ARP cannot show who serves it", where, instance, by.Kind)
 }
 
+// failsCheckAlone is a hindrance that a restart ends, because the daemon then forgets its peer's last report.
+const failsCheckAlone = "its check fails, and its peer may still serve"
+
 // cloudHindrance says why this node does not stand in. lost means that its peer has taken addresses from it.
 func (s *Service) cloudHindrance() (why string, lost bool) {
 	if err := s.obstacle(state.TiebreakCloud); err != nil {
@@ -156,7 +159,7 @@ func (s *Service) cloudHindrance() (why string, lost bool) {
 		if lost = lost || role.Lost; role.Useless && !role.Empty {
 			why = "its services are down"
 		} else if role.Worse && !role.Empty {
-			why = "its check fails, and its peer may still serve"
+			why = failsCheckAlone
 		}
 	}
 	return why, lost

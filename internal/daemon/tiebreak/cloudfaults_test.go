@@ -188,6 +188,10 @@ func TestStandbyWithAFailingCheckInTheCloud(t *testing.T) {
 			p.failCheck(p.b)
 			p.a.PowerOff()
 			time.Sleep(10 * time.Second)
+			namesRestart := func(found api.Problem) bool { return strings.Contains(found.Fix, "systemctl restart raftvip") }
+			if problems := p.b.Status().Problems; !slices.ContainsFunc(problems, namesRestart) {
+				p.t.Errorf("the status does not name the restart: %+v", problems)
+			}
 			p.b.Stop()
 			p.b.Start()
 			p.ends(recovery, p.b, 1)
