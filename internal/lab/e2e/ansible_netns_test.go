@@ -86,6 +86,7 @@ func TestAnsibleRoleRefusesAVariableWithoutEffect(t *testing.T) {
 		"settings": {"raftvip_settings: {drain: 30s}", "the same on all hosts"},
 		"used":     {ownFile + "raftvip_checks: {used: {script: /bin/true}}", ""},
 		"tracked":  {`raftvip_services: [haproxy], raftvip_config: "track_service { {{ raftvip_services | join(' ') }} }"`, ""},
+		"included": {`raftvip_config: "include conf.d/*.conf", raftvip_checks: {used: {script: /bin/true}}`, ""},
 		"witness":  {"raftvip_witness: true, raftvip_services: [haproxy]", ""},
 	}
 	for name, host := range hosts {

@@ -26,6 +26,8 @@
         fail_msg: nothing tracks {{ item }} of raftvip_checks; name it in a track_script block of raftvip_config
         quiet: true
       loop: "{{ raftvip_checks | list }}"
+      # An included file may track them, and the role does not read it.
+      when: raftvip_config is not search('(?m)^[ \t]*include')
 
 # One host applies the settings for all. hostvars has no variables of a play or a role, but has facts.
 - name: Note the settings
