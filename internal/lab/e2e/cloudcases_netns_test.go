@@ -3,12 +3,14 @@
 package e2e
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/config"
 )
 
@@ -54,6 +56,59 @@ func TestCloudCaseNoDeliveryDuringAMove(t *testing.T) {
 	})
 }
 
+// The previous release founds the pair with --cloud. Each version takes the address from the other, also in a split.
+func TestCloudCaseUpgradeUnderTraffic(t *testing.T) {
+	binary(t)
+	previous := get[string](t)(buildPrevious(t.TempDir(), "./cmd/raftvip", "./cmd/raftvip-cloud")) // before the parallel tests, which a compiler would stall
+	p := newCloudPair(t, CloudOptions{Provider: "aws", VIP: vip4, Delay: cloudDelay, Bits: 24})
+	p.a.binary, p.b.binary = previous, previous
+	must(t, p.Found(bounded(t, time.Minute), "--vip", p.VIP.String(), "--cloud", "aws"))
+	settlesOn := func(owner *Node) {
+		p.reaches(t, owner.Host)
+		for _, n := range p.Nodes {
+			statusSays(t, n, "healthy: "+owner.Name, "tiebreak cloud")
+		}
+	}
+	upgrade := func(n *Node) {
+		get[time.Duration](t)(n.Stop())
+		n.binary = binary(t)
+		run(t, n, "cleanup") // as the unit does
+		must(t, n.Start())
+	}
+	splitUntilYields := func(owner *Node) {
+		time.Sleep(message.CloudDrivers[p.Provider].Timeout) // a newer owner may still have its turn to ask
+		must(t, p.Split(true))
+		statusSays(t, owner, "unknown", "moved the addresses away")
+		time.Sleep(2 * p.Delay) // time for a wrong move back
+		must(t, p.Split(false))
+	}
+	settlesOn(p.a)
+	for _, step := range []struct {
+		name  string
+		do    func()
+		owner *Node
+		moves int
+	}{
+		{"the standby's upgrade", func() { upgrade(p.b) }, p.a, 0},
+		{"a transfer to the new version", func() { run(t, p.a, "transfer") }, p.b, 1},
+		{"a drain of the new version", func() { run(t, p.b, "drain"); run(t, p.b, "undrain") }, p.a, 1},
+		{"a split while the old version owns", func() { splitUntilYields(p.a) }, p.b, 1},
+		{"a split while the new version owns", func() { splitUntilYields(p.b) }, p.a, 1},
+		{"the owner's upgrade", func() { upgrade(p.a) }, p.b, 1},
+	} {
+		before := p.Moves()
+		p.servesThrough(t, step.name, func() { step.do(); settlesOn(step.owner) })
+		if got := p.Moves() - before; got != step.moves {
+			t.Errorf("%s has moved the address %d times, want %d", step.name, got, step.moves)
+		}
+	}
+	p.gapDuring(t, "a power loss", func() {
+		must(t, errors.Join(p.Lab.LinkDown(p.b.Host), p.b.Kill()))
+		p.reaches(t, p.a.Host)
+	})
+}
+
+// A cloud block from before "fencing provider" keeps its standby silent until the operator adds that keyword.
 func TestCloudCaseUpgradeKeepsTheGuarantee(t *testing.T) {
 	p := newCloudPair(t, CloudOptions{Provider: "aws", VIP: vip4, Delay: cloudDelay, Bits: 24})
 	const release = "550391960339296e03165dcda26bc5d9f8333726" // 0.4.0, the last without fencing provider

@@ -53,7 +53,7 @@ func runDay(t *testing.T, server dayServer, margin time.Duration, episodes []epi
 	binary(t)
 	t.Parallel()
 	managers := []manager{byRaftvip, byKeepalived, byPrevious}
-	if server.inCloud { // 0.4.0 has no --cloud
+	if server.inCloud { // previousRelease builds no cloud driver
 		managers = managers[:2]
 	}
 	days := make([][]experience, len(managers))

@@ -38,18 +38,22 @@ func buildCommit(dir, commit string, programs ...string) (string, error) {
 	return filepath.Join(dir, "raftvip"), nil
 }
 
-// previousRelease builds the previous release with its register driver, or the commit in RAFTVIP_PREVIOUS.
-// Call binary first.
+// buildPrevious is buildCommit for the previous release, or for the commit in RAFTVIP_PREVIOUS.
+func buildPrevious(dir string, programs ...string) (string, error) {
+	commit, err := os.ReadFile("../../../deploy/previous-release")
+	if err := errors.Join(err, os.MkdirAll(dir, 0o755)); err != nil {
+		return "", err
+	}
+	return buildCommit(dir, cmp.Or(os.Getenv("RAFTVIP_PREVIOUS"), strings.TrimSpace(string(commit))), programs...)
+}
+
+// previousRelease builds the previous release with its register driver. Call binary first.
 var previousRelease = sync.OnceValues(func() (string, error) {
 	dir := filepath.Join(built.dir, "previous")
 	if _, err := os.Stat(filepath.Join(dir, "raftvip")); err == nil { // see EnvBuildDir
 		return filepath.Join(dir, "raftvip"), nil
 	}
-	commit, err := os.ReadFile("../../../deploy/previous-release")
-	if err := errors.Join(err, os.Mkdir(dir, 0o755)); err != nil {
-		return "", err
-	}
-	return buildCommit(dir, cmp.Or(os.Getenv("RAFTVIP_PREVIOUS"), strings.TrimSpace(string(commit))), "./cmd/raftvip", "./cmd/raftvip-register")
+	return buildPrevious(dir, "./cmd/raftvip", "./cmd/raftvip-register")
 })
 
 // TestRollingUpgrade takes three nodes from the previous release to this version, back, and forth
