@@ -194,6 +194,40 @@ func TestStandbysAddressWithoutAnInterfaceCostsNoOther(t *testing.T) {
 	})
 }
 
+// The preferred node has neither the address in its file, nor an interface for it.
+func TestAddressStaysWithTheOnlyNodeThatHasItsInterface(t *testing.T) {
+	for name, dev := range map[string]string{"by subnet": "", "by name": " dev vlan7"} {
+		t.Run(name, func(t *testing.T) {
+			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+				file := func(priority int, extra ...string) string {
+					return strings.Replace(daemontest.File(priority, extra...), "interface "+daemontest.Link, "", 1)
+				}
+				all := w.Start(file(150), file(100))
+				addVLAN := func(i int) {
+					all[i].Host().AddLink("vlan7")
+					all[i].Host().Configure("vlan7", fmt.Sprintf("172.16.7.%d/24", i+1))
+				}
+				addVLAN(1)
+				time.Sleep(time.Minute)
+				mustReload(t, all[1], file(100, "virtual_ipaddress_excluded {", "172.16.7.50/24"+dev, "}"))
+				w.AwaitOwner(daemontest.VIP, all[1])
+				all[0].Stop()
+				all[0].Start()
+				for range 200 {
+					if time.Sleep(100 * time.Millisecond); !slices.Contains(all[1].Host().Has("vlan7"), "172.16.7.50/24") {
+						t.Fatalf("the address has left %v, and status says %+v", all[1], all[1].Status().Health)
+					}
+				}
+				if health := all[1].Status().Health; health.State != api.Degraded {
+					t.Errorf("no other node can serve the address, but status says %+v", health)
+				}
+				addVLAN(0)
+				w.AwaitOwner(daemontest.VIP, all[0])
+			})
+		})
+	}
+}
+
 func TestOwnerIsNotHealthyWhileTheClusterLacksAnAddressOfItsFile(t *testing.T) {
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		all := w.Start(daemontest.File(150), daemontest.File(100))

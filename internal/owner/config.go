@@ -79,6 +79,8 @@ type Resolved struct {
 	Faults []string
 	// Outage is the part of the group that this node must not own. It may own the rest.
 	Outage policy.Outage
+	// Unplaced counts further addresses that Addresses lacks. It names no instances, because those stay up.
+	Unplaced policy.Outage
 	// Unannounced holds, by address, why the network does not or would not deliver it here.
 	Unannounced map[netip.Addr]string
 	// Unreached means that some of those reasons are a silent gateway or a lost own address. A standby

@@ -64,7 +64,7 @@ func (o *Owner) publishReport(faults []string) {
 
 // coverage returns the report of the addresses that cannot come up, or nil if there are none.
 func (o *Owner) coverage() *policy.Coverage {
-	coverage := o.outage.In(o.monitor.now)
+	coverage := o.unplaced.In(o.outage.In(o.monitor.now))
 	if coverage.Missing == 0 {
 		return nil
 	}

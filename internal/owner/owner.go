@@ -47,6 +47,7 @@ type Owner struct {
 	monitor    addressMonitor
 	reannounce reannouncer
 	outage     policy.Outage
+	unplaced   unplaced
 	// reportedOwning is the value of Report.Owning that was last published.
 	reportedOwning bool
 	// version and listVersion identify the state that the Keeper's address list came from.

@@ -59,6 +59,7 @@ func (o *Owner) read() iteration {
 	o.cfg.Consent.Follow(s, o.state == owning)
 	placed := o.cfg.Addresses(s)
 	o.setOutage(placed.Outage)
+	o.unplaced.follow(o.cfg.Now(), o.state == owning, placed.Unplaced)
 	if fault := o.cfg.Members.LogFault(); fault != "" {
 		placed.Faults = append(placed.Faults, fault)
 	}

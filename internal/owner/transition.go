@@ -65,7 +65,7 @@ func (o *Owner) recordTakeover(term uint64) {
 	if o.periods.upAt == 0 && !coming(k.Addresses, o.cfg.Keeper.Waits) {
 		o.periods.upAt = lastUp(k.Addresses, o.periods.began, o.cfg.Now())
 	}
-	coverage := o.outage.In(o.monitor.failed(o.cfg.Now(), nil, nil, k.Addresses, o.cfg.Keeper.Waits))
+	coverage := o.unplaced.In(o.outage.In(o.monitor.failed(o.cfg.Now(), nil, nil, k.Addresses, o.cfg.Keeper.Waits)))
 	if o.monitor.unsettled > 0 {
 		return
 	}

@@ -41,6 +41,8 @@ type resolvedGroup struct {
 	of     []string            // the instance of each
 	on     []string            // interfaces that have some
 	faults map[string][]string // by instance
+	// unplaced have an error that is no fault of their instance.
+	unplaced []Placement
 	// ungated has the addresses with config.ByProvider, and gated the others.
 	ungated map[netip.Addr]bool
 	gated   []vip.Address
@@ -184,6 +186,23 @@ func (p *Resolver) Listed(group string) []vip.Address {
 	return p.resolved[group].addrs
 }
 
+// Unplaced counts the addresses of other nodes' files for which Addresses last found no interface. It omits
+// those that out has already.
+func (p *Resolver) Unplaced(group string, out policy.Outage) (unplaced policy.Outage) {
+	if p == nil {
+		return unplaced
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	g := p.resolved[group]
+	for _, at := range g.unplaced {
+		if !slices.Contains(out.Instances, at.Instance) {
+			unplaced = policy.Outage{Addresses: unplaced.Addresses + 1, Total: len(g.placements), Reason: at.Err.Error()}
+		}
+	}
+	return unplaced
+}
+
 // Gated divides the result of Listed into the addresses that the lease silences, and those that it does not.
 func (p *Resolver) Gated(group string) (gated []vip.Address, ungated map[netip.Addr]bool) {
 	p.mu.Lock()
@@ -224,13 +243,16 @@ func (p *resolvedGroup) fill(placements []Placement, usual vip.Schedule) {
 		}
 		a, err := at.addressOf(per)
 		switch {
+		case err != nil && at.Unlisted && !at.options().NoTrack:
+			// An error in another node's file must not stop the addresses of this node's file.
+			at.Err = err
+			p.unplaced = append(p.unplaced, at)
 		case errors.Is(err, vip.ErrNoLink):
 			// This is a fault, but the address reconciler still waits for the interface.
 			p.addrs, p.of = append(p.addrs, vip.Address{Prefix: at.Address.Prefix, Link: at.Link, Base: at.Base, OnDemand: at.OnDemand, Schedule: per, Options: at.options()}), append(p.of, at.Instance)
 			fallthrough
 		case err != nil:
-			// An error in another node's file must not stop the addresses of this node's file.
-			if !at.options().NoTrack && !at.Unlisted {
+			if !at.options().NoTrack {
 				p.faults[at.Instance] = addFault(p.faults[at.Instance], err.Error())
 			}
 		default:

@@ -34,6 +34,7 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Resolved) {
 		}
 	}
 	p.Addresses, p.Schedule, p.Faults, p.Outage = s.Resolver.Addresses(t.ID, t.gate.Group(), list, routers, checks)
+	p.Unplaced = s.Resolver.Unplaced(t.ID, p.Outage)
 	if stranded := s.Resolver.Stranded(t.ID, s.IsVirtual); len(stranded) > 0 {
 		why := make(map[netip.Addr]string)
 		maps.Copy(why, p.Unannounced)
