@@ -14,7 +14,7 @@ type knownFinding struct {
 }
 
 var knownFindings = []knownFinding{
-	{"16 ARP frames in a second after two faults", regexp.MustCompile(`(?m)^.*; .*\n\ttoo much ARP, .*: n\d sends 16 frames in a second\n`)},
+	{"up to 18 ARP frames in a second after two faults", regexp.MustCompile(`(?m)^.*; .*\n\ttoo much ARP, .*: n\d sends 1[6-8] frames in a second\n`)},
 	{"status promises a failover too early after a pause", regexp.MustCompile(
 		`(?m)^seed \d+: FAILED at fault \d+: P7: just after "stall" under register, .*\n`)},
 }

@@ -1,6 +1,9 @@
 package main
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestKnownFindingsHideNoOther(t *testing.T) {
 	const (
@@ -10,6 +13,7 @@ func TestKnownFindingsHideNoOther(t *testing.T) {
 	)
 	for out, known := range map[string]bool{
 		noisy + verdict: true,
+		strings.Replace(noisy, "16", "19", 1) + verdict:                                              false,
 		noisy + sequence + "\ttwo owners, 1s after \"n1 receives nothing\": 192.0.2.100\n" + verdict: false,
 		noisy + "panic: nil map\n": false,
 		verdict:                    false,
