@@ -112,9 +112,9 @@ lint:
 	$(GO) mod tidy -diff
 	$(GO) mod verify
 
-# compat compares the API and the commands with the previous release.
+# compat compares the API and the commands with the previous release. Its old clusters mostly wait for elections.
 compat:
-	$(GO) test -count=1 -tags compat ./internal/lab/compat
+	$(GO) test -count=1 -parallel 10 -tags compat ./internal/lab/compat
 
 # vuln looks for known vulnerabilities in the code that the programs call. It is no part of check,
 # as it needs the network for Go's vulnerability database.
@@ -179,8 +179,8 @@ test-privileged:
 need-root:
 	@[ "$$(id -u)" = 0 ] || { echo "error: these tests make network namespaces and need root" >&2; exit 1; }
 
-# These two take as long as all others together, so they start first.
-SLOWEST := ./vip/guard/ ./internal/lab/trial/
+# These take longer than all others together, so they start first.
+SLOWEST := ./vip/guard/ ./internal/lab/trial/ ./vrrpcompat/vrrpnet/
 
 # In internal/daemon only FuzzAPI needs root, and test-full runs the rest.
 test-kernel-packages: need-root
