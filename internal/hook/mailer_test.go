@@ -81,12 +81,14 @@ func (s *mailServer) serve(conn net.Conn) {
 			if _, encrypted := conn.(*tls.Conn); s.tls != nil && !encrypted {
 				answer("250-test\r\n250 STARTTLS")
 			} else {
-				answer("250-test\r\n250 AUTH PLAIN")
+				answer("250-test\r\n250 AUTH NTLM PLAIN")
 			}
 		case command == "STARTTLS":
 			answer("220 go")
 			conn = tls.Server(conn, s.tls)
 			in = bufio.NewReader(conn)
+		case strings.HasPrefix(line, "AUTH NTLM"): // a server may offer it without having the account's hash; go-mail 0.8 prefers it
+			answer("535 authentication failed")
 		case command == "AUTH":
 			answer("235 welcome")
 		case command == "MAIL" && s.refuses != "":
