@@ -29,6 +29,8 @@ type poll struct {
 	trusted  int
 	// vacant means that neither node has the addresses, or is getting them.
 	vacant bool
+	// unseen means that the reads have shown only the peer for staleFor after this node's move, and are not trusted yet.
+	unseen bool
 }
 
 func (p poll) repeated() bool { return p.trusted >= readsToBelieve }
@@ -76,6 +78,7 @@ func (s *State) polledApart(now time.Duration, found location) time.Duration {
 	if found != withPeer {
 		s.split.unseenUntil = 0
 	}
+	p.unseen = s.split.staleUntil <= now && now < s.split.unseenUntil
 	trustedFrom := max(s.split.staleUntil, s.split.unseenUntil)
 	if seemsGone := p.here && found != withSelf; seemsGone && now < trustedFrom {
 		return min(routine, trustedFrom-now)

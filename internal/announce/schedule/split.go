@@ -58,8 +58,10 @@ func (s *State) mayAsk() bool { return !s.split.claimed || s.poll.vacant }
 type Observation struct {
 	// Here means that it delivers some of them to this node.
 	Here bool
-	// Outdated means that Here is from before the API stopped answering.
+	// Outdated means that Here is from before the API stopped answering. A refusal is an answer.
 	Outdated bool
+	// Unseen means that the reads have contradicted this node's move for longer than they usually lag.
+	Unseen bool
 	// MayAsk means that the API answers, and that this node may claim them.
 	MayAsk bool
 	// Vacant means that no machine has them. A stranger may be an operator's replacement for a broken pair.
@@ -73,10 +75,11 @@ func (s State) Observation() Observation {
 	if !s.split.apart {
 		return Observation{}
 	}
-	p := s.poll
+	p, refused := s.poll, s.round.seen.err.Class.Lasting()
 	return Observation{
 		Here:     p.here,
-		Outdated: p.here && !p.reached,
+		Outdated: p.here && !p.reached && !refused,
+		Unseen:   p.unseen,
 		MayAsk:   p.reached && s.mayAsk(),
 		Vacant:   p.vacant && p.location == nowhere,
 		Lost:     s.split.claimed && p.location == withPeer && p.repeated(),
@@ -86,7 +89,7 @@ func (s State) Observation() Observation {
 // Merge combines the observations of two announcers of one group.
 func (o Observation) Merge(p Observation) Observation {
 	return Observation{
-		Here: o.Here || p.Here, MayAsk: o.MayAsk || p.MayAsk,
+		Here: o.Here || p.Here, MayAsk: o.MayAsk || p.MayAsk, Unseen: o.Unseen || p.Unseen,
 		Outdated: o.Outdated && p.Outdated, Vacant: o.Vacant && p.Vacant, Lost: o.Lost && p.Lost,
 	}
 }

@@ -102,6 +102,9 @@ func (d *description) alone(t state.Tiebreak) {
 	case d.lost && !d.unfit:
 		d.problem(fmt.Sprintf("repair the connection between the nodes; only if %s is off, take them back with: systemctl restart raftvip", d.peer),
 			"%s, and the provider has moved the addresses away from %s", peer, d.self)
+	case d.unseen:
+		d.problem(fmt.Sprintf("that list may lag; only if clients get no answer and %s is off, run: systemctl restart raftvip", d.peer),
+			"%s; %s stands in for it, but the provider still lists the addresses on another machine", peer, d.self)
 	case holds && (d.serving || d.empty):
 		d.problem(start, "%s; %s serves alone", peer, d.self)
 	case onLAN && (d.serving || d.empty):

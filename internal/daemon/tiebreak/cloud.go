@@ -167,6 +167,8 @@ type cloudFacts struct {
 	heldBack bool
 	// cutOff means that an owner reaches neither its peer nor the API.
 	cutOff bool
+	// unseen is schedule.Observation.Unseen for some group that this node owns.
+	unseen bool
 }
 
 // cloudHindrance says why a fit node does not stand in.
@@ -179,6 +181,7 @@ func (s *Service) cloudHindrance() (why string, f cloudFacts) {
 		role, v := s.cfg.Owners.RoleInCloud(id), g.View()
 		f.lost, f.heldBack = f.lost || role.Lost, f.heldBack || role.HeldBack(v)
 		f.cutOff = f.cutOff || role.Owning && role.Outdated
+		f.unseen = f.unseen || role.Owning && role.Unseen
 		switch {
 		case role.Empty:
 		case role.Useless:

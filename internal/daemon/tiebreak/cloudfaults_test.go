@@ -52,6 +52,16 @@ func (p cloudPair) failCheck(on ...*daemontest.Machine) {
 	time.Sleep(6 * time.Second)
 }
 
+// These warnings tell an operator to restart the daemon if the peer is off.
+const (
+	movedAway   = "moved the addresses away"
+	stillListed = "the provider still lists"
+)
+
+func warns(m *daemontest.Machine, text string) bool {
+	return strings.Contains(fmt.Sprint(m.Status().Warnings), text)
+}
+
 func (p cloudPair) hadOutage(on *daemontest.Machine, text string) bool {
 	history := daemontest.Must[[]api.Move](on, api.PathHistory, struct{}{})
 	return slices.ContainsFunc(history, func(m api.Move) bool { return m.Outage && strings.Contains(m.Reason, text) })
@@ -318,6 +328,46 @@ func TestCloudOwnerWithoutItsLinkClaimsAnOutageOnlyIfItKnows(t *testing.T) {
 	}
 }
 
+func TestRefusedTokenDoesNotHideASurvivorsOutage(t *testing.T) {
+	testutil.Long(t)
+	inCloud(t, daemontest.File(100), func(p cloudPair) {
+		p.failCheck()
+		p.Cloud.Set(daemontest.CloudDenies)
+		p.b.PowerOff()
+		p.a.Units.Respond(errBackend)
+		time.Sleep(10 * time.Second)
+		p.says(p.a, api.Outage, "status 503")
+	})
+}
+
+func TestStandInReportsAMoveThatNoReadShows(t *testing.T) {
+	testutil.Long(t)
+	for name, then := range map[string]func(cloudPair){
+		"it yields after a minute": func(p cloudPair) { time.Sleep(45 * time.Second); p.says(p.b, api.Unknown, movedAway) },
+		"a restart serves":         func(p cloudPair) { p.b.Stop(); p.b.Start(); p.ends(recovery, p.b, 2) },
+		"the list catches up": func(p cloudPair) {
+			p.Cloud.Assign(daemontest.VIP, p.b.Name)
+			if p.ends(11*time.Second, p.b, 1); warns(p.b, stillListed) {
+				p.t.Error("the warning stays")
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCloud(t, daemontest.File(100), func(p cloudPair) {
+				p.a.PowerOff()
+				p.Await(recovery, p.agrees)
+				p.Cloud.Assign(daemontest.VIP, p.a.Name) // a late request of the dead owner
+				if time.Sleep(14 * time.Second); warns(p.b, stillListed) {
+					p.t.Error("the status reports reads that may be stale")
+				}
+				time.Sleep(4 * time.Second)
+				p.says(p.b, api.Degraded, stillListed)
+				then(p)
+			})
+		})
+	}
+}
+
 func TestDeletedAddressIsAnOutage(t *testing.T) {
 	testutil.Long(t)
 	for name, before := range map[string]func(cloudPair){
@@ -473,6 +523,11 @@ func (d *badDay) live() {
 	d.Await(0, d.served)
 	time.Sleep(time.Minute - recovery)
 	d.rests(time.Minute)
+	for _, m := range d.Machines {
+		if d.canServe(m) && warns(m, stillListed) {
+			d.t.Fatalf("%v doubts the provider's list two minutes after the last fault", m)
+		}
+	}
 	for _, repair := range d.repairs {
 		repair()
 	}
@@ -505,8 +560,8 @@ func (d *badDay) served() error {
 		for _, a := range g.Addresses {
 			switch holder := d.Cloud.Holder(a.Prefix.Addr()); {
 			case d.canServe(holder):
-			case slices.Contains(d.lostInSplit, holder) && strings.Contains(fmt.Sprint(d.Machines[i].Status().Warnings), "moved the addresses away"):
-				d.t.Log("excused: the stand-in has died in a split")
+			case slices.Contains(d.lostInSplit, holder) && (warns(d.Machines[i], movedAway) || warns(d.Machines[i], stillListed)):
+				d.t.Log("excused: the node that took the address in a split has died, and the status names the remedy")
 			default:
 				return fmt.Errorf("%v goes to %v, and %v is %s: %s", a.Prefix, holder, d.Machines[i], g.State, g.Why)
 			}

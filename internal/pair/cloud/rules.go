@@ -14,8 +14,8 @@ type Role struct {
 	Empty, Owning, Fit, Useless bool
 	// WorseFor is how long the operator's check has failed on this node, if it passed in the peer's last report.
 	WorseFor time.Duration
-	// Here, Outdated, MayAsk, Vacant and Lost are those of schedule.Observation.
-	Here, Outdated, MayAsk, Vacant, Lost bool
+	// Here, Outdated, Unseen, MayAsk, Vacant and Lost are those of schedule.Observation.
+	Here, Outdated, Unseen, MayAsk, Vacant, Lost bool
 }
 
 // reportDelay is how much later than this node the peer may confirm and report the same failure of a check.
