@@ -65,7 +65,7 @@ setup:
 	@missing=""; for p in $(PACKAGES); do dpkg-query -W -f='$${Status}' $$p 2>/dev/null | grep -q "ok installed" || missing="$$missing $$p"; done; \
 	if [ -n "$$missing" ]; then \
 		echo "installing$$missing"; \
-		[ "$$(id -u)" = 0 ] || { echo "error: must be root to install packages" >&2; exit 1; }; \
+		[ "$$(id -u)" = 0 ] || { printf '%s\n' "error: must be root to install packages" "hint: sudo apt-get update && sudo apt-get install --no-install-recommends$$missing" >&2; exit 1; }; \
 		apt-get update -q >/dev/null && DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends $$missing >/dev/null; \
 	fi
 	@$(if $(filter etcd-server,$(PACKAGES)),command -v weed >/dev/null || $(MAKE) --no-print-directory /usr/local/bin/weed)
