@@ -1,6 +1,11 @@
 # Everything that a developer runs; CONTRIBUTING.md explains the targets. Only "make setup" and
 # "make demo" install packages.
 
+# sudo resets PATH, which then lacks the directory that Go's own instructions install to.
+ifeq ($(shell command -v go),)
+export PATH := $(PATH):/usr/local/go/bin
+GO          ?= /usr/local/go/bin/go
+endif
 GO          ?= go
 RELEASE     := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' internal/sys/buildinfo/buildinfo.go)
 VERSION     ?= $(PACKAGE_VERSION)
