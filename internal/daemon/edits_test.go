@@ -73,6 +73,20 @@ func TestRemovalAtTheStartOfAStandbyWaitsForTheOwnersFile(t *testing.T) {
 	})
 }
 
+func TestRollingRestartAfterBothFilesWereEditedStaysHealthy(t *testing.T) {
+	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+		all := w.Start(daemontest.File(150), daemontest.File(100))
+		all[0].WriteConfig(onlySecond(150))
+		restartWith(all[1], onlySecond(100))
+		w.AwaitOwner(second, all[0])
+		for _, m := range all {
+			if health := m.Status().Health; health.State != api.Healthy {
+				t.Errorf("no file has the old address, but %v says %+v", m, health)
+			}
+		}
+	})
+}
+
 func TestEditWithoutThePeerTakesEffectWhenItReturns(t *testing.T) {
 	testutil.Long(t)
 	for name, edit := range map[string]func(*testing.T, *daemontest.Machine){

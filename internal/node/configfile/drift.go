@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/placement"
 )
 
@@ -20,6 +22,9 @@ type drift struct {
 
 	mu    sync.Mutex
 	cache placement.Drift
+	// config and lacking are the last arguments of noteOnlyInFile.
+	config  *config.Config
+	lacking []netip.Addr
 }
 
 // Drift compares the file with the cluster now, and lists the differences.
@@ -35,11 +40,11 @@ func (f *File) Drift() (lines []string) {
 	if s.Founded() && path != "" {
 		lines = f.drift.cache.Lines(s, c, placement.HeartbeatOf(c))
 	}
-	var onlyInFile []netip.Addr
+	var lacking []netip.Addr
 	if len(lines) > 0 {
-		onlyInFile = placement.OnlyInFile(s, c)
+		lacking = placement.OnlyInFile(s, c)
 	}
-	f.drift.onlyInFile.Store(&onlyInFile)
+	f.noteOnlyInFile(s, c, lacking)
 	migrating := Migrated(c) && c.Stage.SpeaksVRRP() // each stage reads the file differently
 	ahead := (len(lines) > 0 || unshared) && !migrating && f.aheadOfCluster(c, unshared)
 	same := f.drift.ahead.Swap(ahead) == ahead && slices.Equal(f.LastDrift(), lines)
@@ -49,6 +54,21 @@ func (f *File) Drift() (lines []string) {
 		f.Changed.Notify()
 	}
 	return lines
+}
+
+// noteOnlyInFile takes the addresses of the configuration in force that the cluster lacks. A removal
+// needs only the consent of the file on disk, so that file says whether they are still wanted.
+func (f *File) noteOnlyInFile(s *state.State, c *config.Config, lacking []netip.Addr) {
+	if c == f.drift.config && slices.Equal(lacking, f.drift.lacking) {
+		return
+	}
+	f.drift.config, f.drift.lacking = c, lacking
+	if len(lacking) > 0 {
+		if r, ok := f.usableOnDisk(c.Stage); ok {
+			lacking = placement.OnlyInFile(s, r.Config)
+		}
+	}
+	f.drift.onlyInFile.Store(&lacking)
 }
 
 // LastDrift returns the last result of Drift, which Follow keeps up to date. It never waits for a

@@ -191,9 +191,11 @@ func (r Reading) Warnings() []string { return texts(r.Config.Warnings) }
 
 // Read reads the file again, for Apply or Propose. Items that the machine lacks may appear later, so
 // they are listed in Config.Absent and are not errors.
-func (f *File) Read() (r Reading, err error) {
+func (f *File) Read() (Reading, error) { return f.readAt(f.Config().Stage) }
+
+func (f *File) readAt(stage config.Stage) (r Reading, err error) {
 	s := f.settings
-	s.Stage = f.Config().Stage
+	s.Stage = stage
 	r.Config, r.Path, r.of, err = s.load(true)
 	return r, err
 }

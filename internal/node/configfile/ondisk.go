@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/placement"
@@ -36,10 +37,17 @@ func (f *File) OnDisk(s Settings) *doctor.File {
 	return out
 }
 
+// usableOnDisk reads the file. ok is false if the file has errors, or is empty or missing, as it is for a
+// moment while an editor saves it.
+func (f *File) usableOnDisk(stage config.Stage) (r Reading, ok bool) {
+	r, err := f.readAt(stage)
+	return r, err == nil && len(r.Config.Instances) > 0
+}
+
 // Filed returns what the file on disk gives to the cluster. The configuration in force counts instead if
-// the file has errors, or is empty or missing, as it is for a moment while an editor saves it.
+// that file is not usable.
 func (f *File) Filed() placement.Filed {
-	if r, err := f.Read(); err == nil && len(r.Config.Instances) > 0 {
+	if r, ok := f.usableOnDisk(f.Config().Stage); ok {
 		return placement.FiledIn(r.Config, r.Path)
 	}
 	_, read := f.Snapshot()
