@@ -25,6 +25,9 @@ const pausesFile = "pauses.json"
 // first, and then connections are replaced.
 const reconnectWithin = 500 * time.Millisecond
 
+// silentAfter is by how much a heartbeat or a reply must be overdue to count as a silence.
+const silentAfter = AutoHeartbeatMin / 2
+
 // A pauseWatch measures the pauses of members. The leader of the default group exchanges heartbeats
 // with every member, so each pause is seen by that leader or by its followers.
 type pauseWatch struct {
@@ -69,7 +72,7 @@ func (w *pauseWatch) heard(id, self, leader string, now, pace time.Duration) (si
 	defer w.mu.Unlock()
 	if p := w.peers[id]; p != nil {
 		overdue := now - p.at - max(p.pace, pace)
-		silent = overdue > AutoHeartbeatMin/2
+		silent = overdue > silentAfter
 		if silent && p.pace > 0 && p.at-p.back > reconnectWithin {
 			p.silence = Pause{Node: id, Length: overdue.Round(time.Millisecond), End: time.Now().UTC()}
 		}
@@ -114,7 +117,10 @@ func (w *pauseWatch) judge(id string, silence Pause, r reading) (paused bool) {
 	if paused {
 		w.fresh = append(w.fresh, silence)
 	}
-	if p.silence.Length == 0 { // a silence that has ended during the call needs the earlier reading
+	// A silence that is yet to be judged needs the earlier reading.
+	endedDuringCall := p.silence.Length > 0
+	stillSilent := !paused && p.pace > 0 && r.received-p.at-p.pace > silentAfter
+	if !endedDuringCall && !stillSilent {
 		p.reading = r
 	}
 	return paused
