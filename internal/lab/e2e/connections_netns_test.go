@@ -233,6 +233,10 @@ func TestConnectionsAreTickled(t *testing.T) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	old := c.connect(a)
 	c.prints(b, "status --verbose", "; 4 known for a failover")
+	if c.setting == redirected {
+		// The list has the wrong port until the next walk of conntrack, and the count does not show that walk.
+		time.Sleep(connectionWait)
+	}
 	must(t, errors.Join(c.Lab.LinkDown(a.Host), a.Kill()))
 	old.woken()
 	c.prints(b, "history", "connections of "+a.Name+": 4 tickled")
