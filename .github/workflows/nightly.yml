@@ -24,7 +24,7 @@ jobs:
     timeout-minutes: 350
     container:
       image: buildpack-deps:bookworm
-      options: --privileged --init --cgroupns=host --shm-size=2g --tmpfs /tmp:exec
+      options: --privileged --pid=host --cgroupns=host --shm-size=2g --tmpfs /tmp:exec
       volumes: ["/lib/modules:/lib/modules:ro"]
     strategy:
       fail-fast: false
