@@ -87,6 +87,24 @@ func TestRollingRestartAfterBothFilesWereEditedStaysHealthy(t *testing.T) {
 	})
 }
 
+func TestAddressOfTheOwnersUnreadFileIsMissedOnlyUntilItIsServed(t *testing.T) {
+	testutil.Long(t)
+	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+		all := w.Start(daemontest.File(150), daemontest.File(100))
+		all[0].WriteConfig(onlySecond(150))
+		mistyped := strings.Replace(onlySecond(100), second.String(), second.Next().String(), 1)
+		restartWith(all[1], mistyped)
+		if health := all[0].Status().Health; health.State != api.Degraded {
+			t.Errorf("no node serves %v, but the owner says %+v", second, health)
+		}
+		restartWith(all[1], onlySecond(100))
+		w.AwaitOwner(second, all[0])
+		if health := all[0].Status().Health; health.State != api.Healthy {
+			t.Errorf("the owner serves %v, but says %+v", second, health)
+		}
+	})
+}
+
 func TestEditWithoutThePeerTakesEffectWhenItReturns(t *testing.T) {
 	testutil.Long(t)
 	for name, edit := range map[string]func(*testing.T, *daemontest.Machine){

@@ -22,9 +22,10 @@ type drift struct {
 
 	mu    sync.Mutex
 	cache placement.Drift
-	// config and lacking are the last arguments of noteOnlyInFile.
-	config  *config.Config
-	lacking []netip.Addr
+	// instances, config and lacking are from the last call of noteOnlyInFile.
+	instances []state.Instance
+	config    *config.Config
+	lacking   []netip.Addr
 }
 
 // Drift compares the file with the cluster now, and lists the differences.
@@ -59,10 +60,11 @@ func (f *File) Drift() (lines []string) {
 // noteOnlyInFile takes the addresses of the configuration in force that the cluster lacks. A removal
 // needs only the consent of the file on disk, so that file says whether they are still wanted.
 func (f *File) noteOnlyInFile(s *state.State, c *config.Config, lacking []netip.Addr) {
-	if c == f.drift.config && slices.Equal(lacking, f.drift.lacking) {
+	unchanged := placement.Same(s.Instances, f.drift.instances) && c == f.drift.config && slices.Equal(lacking, f.drift.lacking)
+	if unchanged {
 		return
 	}
-	f.drift.config, f.drift.lacking = c, lacking
+	f.drift.instances, f.drift.config, f.drift.lacking = s.Instances, c, lacking
 	if len(lacking) > 0 {
 		if r, ok := f.usableOnDisk(c.Stage); ok {
 			lacking = placement.OnlyInFile(s, r.Config)
