@@ -60,7 +60,7 @@ type Observation struct {
 	Here bool
 	// Outdated means that Here is from before the API stopped answering. A refusal is an answer.
 	Outdated bool
-	// Unseen means that the reads have contradicted this node's move for longer than they usually lag.
+	// Unseen means that the API answers, and has contradicted this node's move for longer than they usually lag.
 	Unseen bool
 	// MayAsk means that the API answers, and that this node may claim them.
 	MayAsk bool
@@ -79,7 +79,7 @@ func (s State) Observation() Observation {
 	return Observation{
 		Here:     p.here,
 		Outdated: p.here && !p.reached && !refused,
-		Unseen:   p.unseen,
+		Unseen:   p.unseen && p.reached,
 		MayAsk:   p.reached && s.mayAsk(),
 		Vacant:   p.vacant && p.location == nowhere,
 		Lost:     s.split.claimed && p.location == withPeer && p.repeated(),

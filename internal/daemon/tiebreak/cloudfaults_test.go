@@ -345,6 +345,13 @@ func TestStandInReportsAMoveThatNoReadShows(t *testing.T) {
 	for name, then := range map[string]func(cloudPair){
 		"it yields after a minute": func(p cloudPair) { time.Sleep(45 * time.Second); p.says(p.b, api.Unknown, movedAway) },
 		"a restart serves":         func(p cloudPair) { p.b.Stop(); p.b.Start(); p.ends(recovery, p.b, 2) },
+		"the API fails": func(p cloudPair) {
+			p.Cloud.Set(daemontest.CloudFails)
+			if time.Sleep(20 * time.Second); warns(p.b, stillListed) {
+				p.t.Error("the status advises a restart, after which the node would need the API")
+			}
+			p.says(p.b, api.Degraded, "stands in")
+		},
 		"the list catches up": func(p cloudPair) {
 			p.Cloud.Assign(daemontest.VIP, p.b.Name)
 			if p.ends(11*time.Second, p.b, 1); warns(p.b, stillListed) {
