@@ -2,7 +2,7 @@
 # "make demo" install packages.
 
 # sudo resets PATH, which then lacks the directory that Go's own instructions install to.
-ifeq ($(shell command -v go),)
+ifeq ($(shell command -v go 2>/dev/null),)
 export PATH := $(PATH):/usr/local/go/bin
 GO          ?= /usr/local/go/bin/go
 endif
