@@ -28,12 +28,27 @@ type trialCluster struct {
 	timeout time.Duration
 }
 
-// file gives each group another order of the machines.
+// trialPriority gives each group another order of the machines.
+func trialPriority(machine, group int) int { return 150 - 10*((machine+group)%5) }
+
+// awaitPreferredOwners keeps the last moves of a new cluster out of the first trial.
+func (c *trialCluster) awaitPreferredOwners() {
+	for g, address := 0, daemontest.VIP; g < c.groups; g, address = g+1, address.Next() {
+		best := 0
+		for i := range c.Machines {
+			if trialPriority(i, g) > trialPriority(best, g) {
+				best = i
+			}
+		}
+		c.AwaitOwner(address, c.Machines[best])
+	}
+}
+
 func (c *trialCluster) file(machine int) string {
 	text := fmt.Sprintf("raft {\n ownership separate\n heartbeat_timeout %v\n}\n", c.timeout)
 	for g := range c.groups {
 		text += fmt.Sprintf("vrrp_instance V%d {\n interface %s\n virtual_router_id %[1]d\n priority %[3]d\n virtual_ipaddress {\n 192.0.2.%d/24\n }\n track_interface {\n backend\n }\n}\n",
-			g+1, daemontest.Link, 150-10*((machine+g)%5), 100+g)
+			g+1, daemontest.Link, trialPriority(machine, g), 100+g)
 	}
 	return text
 }
@@ -135,6 +150,7 @@ func TestTrials(t *testing.T) {
 					files = append(files, c.file(i))
 				}
 				w.Start(files...)
+				c.awaitPreferredOwners()
 				w.LongestGap()
 				var worst time.Duration
 				for trial := range *trialCount {
