@@ -60,7 +60,7 @@ type Observation struct {
 	Here bool
 	// Outdated means that Here is from before the API stopped answering. A refusal is an answer.
 	Outdated bool
-	// Unseen means that the API answers, and has contradicted this node's move for longer than they usually lag.
+	// Unseen means that the API answers, and has contradicted this node's move for longer than reads usually lag.
 	Unseen bool
 	// MayAsk means that the API answers, and that this node may claim them.
 	MayAsk bool
