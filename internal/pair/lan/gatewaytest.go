@@ -11,28 +11,6 @@ import (
 
 // This file has the questions of a test to the gateway.
 
-// A rating says whether the gateway answers two questions in quick succession. If it does not, a poll could
-// use up an answer that a lease needs.
-type rating int
-
-const (
-	ratedSlow rating = iota // also before the first test
-	// ratedDoubtful is a prompt gateway that was slow in one test. An outage within a test looks the same.
-	ratedDoubtful
-	ratedPrompt
-)
-
-// after returns the rating after another test.
-func (r rating) after(prompt bool) rating {
-	switch {
-	case prompt:
-		return ratedPrompt
-	case r == ratedPrompt:
-		return ratedDoubtful
-	}
-	return ratedSlow
-}
-
 func silentError(g Gateway) error {
 	return fmt.Errorf("the gateway %s does not answer on %s", g.Addr, g.Link)
 }
@@ -116,6 +94,6 @@ func (t *test) testGateway(ctx context.Context, g *Gateway) (slow bool, err erro
 	if failedMeanwhile := !prompt && !t.reaches(ctx, g, gatewayTries, testEvery); failedMeanwhile {
 		return false, t.unanswered(*g)
 	}
-	t.learn(func(k *knowledge) { k.rating = k.rating.after(prompt) })
+	t.learn(func(k *knowledge) { k.prompt = prompt })
 	return slow, nil
 }

@@ -50,7 +50,7 @@ func (w *Watcher) keepPolling(ctx context.Context) {
 // poll tells the Keeper whether the gateway is silent. It raises no alarm: a preflight follows each change.
 func (t *test) poll(ctx context.Context, wasSilent bool) {
 	k := t.knowledge()
-	leaseMayNeedAnswer := k.apart || k.rating == ratedSlow
+	leaseMayNeedAnswer := k.apart || !k.prompt
 	if !k.gateway.Addr.IsValid() || leaseMayNeedAnswer {
 		return
 	}

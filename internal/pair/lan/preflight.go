@@ -25,7 +25,7 @@ const (
 	gatewayTries = 4
 	// PathListen and PathSuspect are where the members serve Listen and Suspect. CallWithin limits a call.
 	PathListen, PathSuspect, CallWithin = "/peer/tiebreak-listen", "/peer/gateway-test", 2 * time.Second
-	// undecidedRetry is the pause after a preflight without a certain result.
+	// undecidedRetry is the pause after a preflight without a result.
 	undecidedRetry = time.Second
 	// sideLinksEvery is how often a standby probes the links that nothing else watches.
 	sideLinksEvery = 5 * time.Second
@@ -58,8 +58,12 @@ func (w *Watcher) keepTesting(ctx context.Context) {
 			due = nil
 		case news || !slices.Equal(w.runningLinks(), links):
 			tested, links = s, w.runningLinks()
-			result := w.Preflight(ctx)
-			pause = pauseAfter(result, s.Away, w.knowledge().rating)
+			pause = pair.PreflightEvery
+			if result := w.Preflight(ctx); !result.Done || s.Away { // no frame is sent while the peer is away
+				pause = undecidedRetry
+			} else if result.Fault != "" {
+				pause = pair.PreflightRetry
+			}
 			due = time.After(pause)
 		case s.Own.Preflight.Fault != "" && pause == pair.PreflightEvery: // an operator's test has found it
 			pause, due = pair.PreflightRetry, time.After(pair.PreflightRetry)
@@ -78,19 +82,6 @@ func (w *Watcher) keepTesting(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// pauseAfter returns the time from a preflight to the next one.
-func pauseAfter(result pair.Preflight, peerAway bool, gateway rating) time.Duration {
-	switch {
-	case !result.Done, peerAway: // no frame is sent while the peer is away
-		return undecidedRetry
-	case result.Fault != "":
-		return pair.PreflightRetry
-	case gateway == ratedDoubtful:
-		return undecidedRetry
-	}
-	return pair.PreflightEvery
 }
 
 // sideLinksAnswer probes the peer's addresses on the links that have neither the heartbeats nor the

@@ -95,7 +95,8 @@ type Watcher struct {
 type knowledge struct {
 	// gateway is the result of the last lookup that succeeded. The route is gone while a link is down.
 	gateway Gateway
-	rating  rating
+	// prompt means that it has answered two questions in quick succession, so a poll uses up no answer that a lease needs.
+	prompt bool
 	// unreached is an address on a link whose gateway answers another node and not this one, or zero.
 	unreached netip.Addr
 	// peer is the peer's reply in the last test.
