@@ -135,7 +135,8 @@ func (t takeover) summarize() summary {
 		if t.before.id != t.self {
 			a.least = max(a.gap-t.lease, 0)
 		}
-		if t.lease < 0 {
+		peerMayHaveStoodIn := t.standIn && t.before.id == t.self
+		if t.lease < 0 || peerMayHaveStoodIn {
 			a.least = 0
 		}
 	}

@@ -132,6 +132,16 @@ func TestHistoryEntryExplainsAMove(t *testing.T) {
 	}
 }
 
+func TestStandInAfterItsOwnPauseStatesOnlyAnUpperBound(t *testing.T) {
+	got := takeover{
+		state: members(moved(9, "", "lb1")), group: "default", self: "id1", term: 9, took: time.Minute, arrived: time.Minute,
+		before: period{"id1", 9, 54 * time.Second}, standIn: true,
+	}.summarize()
+	if got.least != 0 || got.gap != 6*time.Second {
+		t.Errorf("got %+v, want a gap of up to 6s", got)
+	}
+}
+
 // TestHistoryEntryExplainsAQuorumLoss: what is done before the quorum is back is named too.
 func TestHistoryEntryExplainsAQuorumLoss(t *testing.T) {
 	got := takeover{
