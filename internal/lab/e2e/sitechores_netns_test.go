@@ -19,13 +19,13 @@ type chore struct {
 var (
 	noChore         = &chore{name: "no chore", do: byShell(":")}
 	restartJournald = &chore{name: "journald restarts", do: byShell("systemctl stop systemd-journald && systemctl start systemd-journald"), end: (*week).wantLogged}
+	restartNetwork  = &chore{name: "the network restarts", interrupts: true, do: (*week).restartNetwork}
 	addInstance     = adding("an instance", furtherInstance)
 	addLAN          = adding("a LAN", furtherLAN)
 )
 
 var chores = []*chore{
-	noChore, restartJournald,
-	{name: "the network restarts", interrupts: true, do: (*week).restartNetwork},
+	noChore, restartJournald, restartNetwork,
 	{name: "the firewall restarts", do: byShell("systemctl start nftables && systemctl restart nftables")},
 	{name: "the service's package is reinstalled", interrupts: true, do: (*week).reinstallService},
 	{name: "/tmp is emptied", do: byShell("find /tmp /var/tmp -mindepth 1 -delete")},
@@ -57,9 +57,9 @@ func (w *week) wantLogged(m *netlab.Machine) {
 	}
 }
 
-// restartNetwork does what ifdown and ifup do.
+// restartNetwork does what ifdown and ifup do. It takes long enough for the node to advertise another address.
 func (w *week) restartNetwork(m *netlab.Machine) {
-	w.run(m, fmt.Sprintf("ip address flush dev eth0 && ip link set eth0 down && sleep 1 && ip link set eth0 up && "+
+	w.run(m, fmt.Sprintf("ip address flush dev eth0 && ip link set eth0 down && sleep 2 && ip link set eth0 up && "+
 		"ip address add %v/24 dev eth0 && ip address add %v/64 dev eth0 nodad", m.Host.Addr4(netlab.Front), m.Host.Addr6(netlab.Front)))
 	w.connect(m)
 }
@@ -142,10 +142,10 @@ type siteFault struct {
 var (
 	deadService = &siteFault{"its service dies", (*site).crashService, onService("restart")}
 	powerLoss   = &siteFault{"power loss", (*site).losePower, powerFirstOn}
+	pulledCable = &siteFault{"cable", func(s *site) { must(s.t, s.lab.LinkDown(s.first.Host, netlab.Front)) }, func(s *site) { must(s.t, s.lab.LinkUp(s.first.Host, netlab.Front)) }}
 
 	siteFaults = []*siteFault{
-		deadService, powerLoss,
-		{"cable", func(s *site) { must(s.t, s.lab.LinkDown(s.first.Host, netlab.Front)) }, func(s *site) { must(s.t, s.lab.LinkUp(s.first.Host, netlab.Front)) }},
+		deadService, powerLoss, pulledCable,
 		{"reboot", func(s *site) { must(s.t, s.first.Shutdown(s.ctx)) }, powerFirstOn},
 	}
 )

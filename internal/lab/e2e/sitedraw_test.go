@@ -23,6 +23,7 @@ func pastOutages() map[*siteKind][]siteCase {
 	return map[*siteKind][]siteCase{
 		backendsSite:     {{noChore, theOwner, powerLoss}},
 		routersSite:      {{noChore, theOwner, powerLoss}},
+		twoLANsSite:      {{restartNetwork, theStandby, pulledCable}},
 		haproxyGuideSite: {{addInstance, theStandby, deadService}, {addLAN, theStandby, deadService}, {restartJournald, theStandby, powerLoss}},
 	}
 }

@@ -43,6 +43,11 @@ var (
 		file: func(int) vrrpFile {
 			return guideFile(0).with(func(f *vrrpFile) { f.check = "/usr/bin/curl -fsS -o /dev/null --max-time 1 " + dayCheck })
 		}}
+	twoLANsSite = &siteKind{name: "a sync group on two LANs", addresses: []netip.Addr{documentedVIP, insideVIP}, lab: netlab.Options{Nodes: 3, PeerNetwork: true},
+		file: guideWith(func(f *vrrpFile) {
+			f.weight, f.head = 0, "vrrp_sync_group BOTH {\ngroup {\nMAIN\nINSIDE\n}\n}\n" // keepalived ignores weights in a group
+			f.instances = append(f.instances, vrrpInstance{"INSIDE", 52, "eth1", "10.98.0.1/24", ""})
+		})}
 	routersSite = &siteKind{name: "routers with one outside address", lab: netlab.Options{Nodes: 3, PeerNetwork: true},
 		addresses: []netip.Addr{documentedVIP, insideVIP}, network: "ip address flush dev eth0 scope global",
 		hosts: func(h *netlab.Host) netip.Addr { return h.Addr4(netlab.Peer) },
@@ -58,11 +63,7 @@ var siteKinds = []*siteKind{
 	{name: "two instances", flags: "--service haproxy", addresses: []netip.Addr{documentedVIP, secondVIP}, file: guideWith(func(f *vrrpFile) {
 		f.instances = append(f.instances, vrrpInstance{"SECOND", 52, "eth0", "192.0.2.20/24", ""})
 	})},
-	{name: "a sync group on two LANs", addresses: []netip.Addr{documentedVIP, insideVIP}, lab: netlab.Options{Nodes: 3, PeerNetwork: true},
-		file: guideWith(func(f *vrrpFile) {
-			f.weight, f.head = 0, "vrrp_sync_group BOTH {\ngroup {\nMAIN\nINSIDE\n}\n}\n" // keepalived ignores weights in a group
-			f.instances = append(f.instances, vrrpInstance{"INSIDE", 52, "eth1", "10.98.0.1/24", ""})
-		})},
+	twoLANsSite,
 	{name: "use_vmac", file: guideWith(func(f *vrrpFile) { f.instances[0].lines = "use_vmac" })},
 	{name: "IPv6 only", addresses: []netip.Addr{ipv6VIP}, network: "ip -4 address flush dev eth0; ip -6 route replace default via 2001:db8::201",
 		hosts: func(h *netlab.Host) netip.Addr { return h.Addr6(netlab.Front) },

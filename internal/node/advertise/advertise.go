@@ -71,10 +71,8 @@ func chooseAdvertised(machine Host, id store.Identity, c *config.Config, peers [
 		return id.Chosen, nil
 	}
 	// A peer list that names one of this host's addresses says which to use.
-	for _, peer := range c.Raft.Peers {
-		if here.good(peer) {
-			return peer, nil
-		}
+	if own := here.firstGood(c.Raft.Peers...); own != "" {
+		return own, nil
 	}
 	for _, peer := range peers {
 		if source, ok := machine.SourceTowards(peer); ok {

@@ -36,6 +36,14 @@ func (s addresses) good(address string) bool {
 	return ok && s.lasting(h)
 }
 
+// firstGood returns the first HOST:PORT that is good, or "".
+func (s addresses) firstGood(list ...string) string {
+	if i := slices.IndexFunc(list, s.good); i >= 0 {
+		return list[i]
+	}
+	return ""
+}
+
 func (s addresses) lasting(h hostAddress) bool {
 	return !h.transient && !isVIP(h.prefix.Addr(), s.vips)
 }

@@ -1,6 +1,7 @@
 package advertise
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,7 +42,7 @@ type Node interface {
 	Reached() []string
 }
 
-// A Follower advertises a new address when the current one is no longer usable.
+// A Follower advertises a new address when the current one is no longer usable, and the old one when that is back.
 type Follower struct {
 	Node Node
 	Host Host
@@ -54,6 +55,7 @@ type Follower struct {
 
 	recheck chan struct{} // holds a token when a check is requested
 	gone    time.Time     // since when the present address was found to be gone
+	lost    string        // the last advertised address that this host has lost, or ""
 	pollAt  time.Time     // no poll is due before
 	failure string        // the last error logged
 }
@@ -124,8 +126,10 @@ func (f *Follower) follow() (again time.Duration) {
 	has := allAddresses(all)
 	f.Node.LeftAddresses(func(ip netip.Addr) bool { return has[ip] })
 	id, present, c := f.Node.Self(), f.Node.Advertise(), f.File()
-	id.Chosen = present
-	next, err := Address(listed{f.Host, all}, id, c, f.Node.Reached(), f.Virtual())
+	here := addresses{candidates(all), f.Virtual()}
+	// A substitute may be on a LAN that the members do not use, so the node returns to its usual address.
+	id.Chosen = cmp.Or(here.firstGood(id.Chosen), here.firstGood(c.Raft.Peers...), here.firstGood(f.lost), present)
+	next, err := Address(listed{f.Host, all}, id, c, f.Node.Reached(), here.vips)
 	f.logFailure(err)
 	if err != nil || next == present {
 		f.gone = time.Time{}
@@ -137,6 +141,9 @@ func (f *Follower) follow() (again time.Duration) {
 		}
 		if left := goneFor - time.Since(f.gone); left > 0 {
 			return left
+		}
+		if next != f.lost {
+			f.lost = present
 		}
 	}
 	f.gone = time.Time{}

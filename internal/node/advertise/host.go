@@ -57,7 +57,10 @@ func hostAddresses(host Host) ([]hostAddress, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
-	var out []hostAddress
+	return candidates(all), nil
+}
+
+func candidates(all []netlink.Addr) (out []hostAddress) {
 	for _, a := range all {
 		ip, ok := netip.AddrFromSlice(a.IP)
 		bits, _ := a.Mask.Size()
@@ -76,7 +79,7 @@ func hostAddresses(host Host) ([]hostAddress, error) {
 		}
 		out = append(out, h)
 	}
-	return out, nil
+	return out
 }
 
 // allAddresses lists all addresses of this machine, including those unfit for advertising.
