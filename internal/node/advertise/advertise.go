@@ -71,7 +71,7 @@ func chooseAdvertised(machine Host, id store.Identity, c *config.Config, peers [
 		return id.Chosen, nil
 	}
 	// A peer list that names one of this host's addresses says which to use.
-	if own := here.firstGood(c.Raft.Peers...); own != "" {
+	if own := here.firstGood(c.Raft.Peers); own != "" {
 		return own, nil
 	}
 	for _, peer := range peers {

@@ -37,7 +37,7 @@ func (s addresses) good(address string) bool {
 }
 
 // firstGood returns the first HOST:PORT that is good, or "".
-func (s addresses) firstGood(list ...string) string {
+func (s addresses) firstGood(list []string) string {
 	if i := slices.IndexFunc(list, s.good); i >= 0 {
 		return list[i]
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -55,15 +56,28 @@ type Follower struct {
 
 	recheck chan struct{} // holds a token when a check is requested
 	gone    time.Time     // since when the present address was found to be gone
-	lost    string        // the last advertised address that this host has lost, or ""
 	pollAt  time.Time     // no poll is due before
 	failure string        // the last error logged
+	// preferred are the addresses that this host lacked at the start or has lost since, best first. The node
+	// returns to them, because their substitute may be on a LAN that the members do not use.
+	preferred []string
 }
 
 // NewFollower returns a follower that does nothing before Run.
 func NewFollower(f Follower) *Follower {
 	f.recheck = make(chan struct{}, 1)
+	if raft := f.File().Raft; raft.Advertise == "" {
+		f.preferred = before(append([]string{f.Node.Self().Chosen}, raft.Peers...), f.Node.Advertise())
+	}
 	return &f
+}
+
+// before returns the addresses that precede one, or all if the list lacks it.
+func before(list []string, address string) []string {
+	if i := slices.Index(list, address); i >= 0 {
+		return list[:i]
+	}
+	return list
 }
 
 // Notify requests another check of the addresses. It does not block.
@@ -127,8 +141,7 @@ func (f *Follower) follow() (again time.Duration) {
 	f.Node.LeftAddresses(func(ip netip.Addr) bool { return has[ip] })
 	id, present, c := f.Node.Self(), f.Node.Advertise(), f.File()
 	here := addresses{candidates(all), f.Virtual()}
-	// A substitute may be on a LAN that the members do not use, so the node returns to its usual address.
-	id.Chosen = cmp.Or(here.firstGood(id.Chosen), here.firstGood(c.Raft.Peers...), here.firstGood(f.lost), present)
+	id.Chosen = cmp.Or(here.firstGood(f.preferred), present)
 	next, err := Address(listed{f.Host, all}, id, c, f.Node.Reached(), here.vips)
 	f.logFailure(err)
 	if err != nil || next == present {
@@ -142,11 +155,9 @@ func (f *Follower) follow() (again time.Duration) {
 		if left := goneFor - time.Since(f.gone); left > 0 {
 			return left
 		}
-		if next != f.lost {
-			f.lost = present
-		}
+		f.preferred = append(f.preferred, present)
 	}
-	f.gone = time.Time{}
+	f.gone, f.preferred = time.Time{}, before(f.preferred, next)
 	f.Log.Info("this node's advertised address changed", "from", present, "to", next)
 	f.Node.Readdress(next)
 	if f.Moved != nil {

@@ -60,6 +60,7 @@ func TestFollowerReturnsToItsAddress(t *testing.T) {
 		"DHCP is late at boot":                   {id: joined, start: inside, steps: []step{{inside, inside}, {both, front}}},
 		"it is late on a node with peers":        {peers: []string{"192.0.2.11:7355", WithPort(front)}, start: inside, steps: []step{{both, front}}},
 		"both links restart":                     {id: joined, start: front, steps: []step{{inside, inside}, {front, front}, {both, front}}},
+		"only a bridge is left":                  {start: front, steps: []step{{inside, inside}, {"172.17.0.1", "172.17.0.1"}, {both, front}}},
 		"a further address appears":              {start: inside, steps: []step{{"192.0.2.12 10.98.0.12", inside}}},
 		"the address returns as a virtual one":   {id: joined, virtual: []netip.Addr{netip.MustParseAddr(front)}, start: inside, steps: []step{{both, inside}}},
 		"both links restart after a renumbering": {start: front, steps: []step{{inside, inside}, {front, front}, {both, front}}},
@@ -79,5 +80,24 @@ func TestFollowerReturnsToItsAddress(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// Each node is reloaded by itself, so such a move would leave the nodes on different LANs.
+func TestReloadKeepsAWorkingAddress(t *testing.T) {
+	const front, inside = "192.0.2.12:7355", "10.98.0.12:7355"
+	for name, before := range map[string]config.Raft{
+		"peers is changed":     {Peers: []string{front}},
+		"advertise is removed": {Peers: []string{inside}, Advertise: front},
+	} {
+		node, file := &fakeNode{address: front}, &config.Config{Raft: before}
+		f := NewFollower(Follower{
+			Node: node, Host: hostWith(t, "10.98.0.12 192.0.2.12"), Log: slog.New(slog.DiscardHandler),
+			File: func() *config.Config { return file }, Virtual: func() []netip.Addr { return nil },
+		})
+		file.Raft = config.Raft{Peers: []string{inside}}
+		if f.follow(); node.address != front {
+			t.Errorf("%s: the node advertises %s, want %s", name, node.address, front)
+		}
 	}
 }
