@@ -136,7 +136,7 @@ func (w *week) judging(c siteCase, harmless bool, step func()) {
 	}
 	truth := w.watchTruth(w.daemons(), w.destinations())
 	defer truth.stop()
-	truth.unwatched = furtherLANsVIP
+	truth.unwatched = w.kind.furtherAddresses()
 	truth.harmless = harmless && w.kind.migrates == "" // the operator has to finish a migration
 	if w.unitOf(w.first) == "keepalived" {
 		truth.blindFor(untrackedFault, 0, steadyFor) // raftvip has no check on that machine

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
@@ -74,13 +75,22 @@ func unedited(*vrrpFile) {}
 
 func furtherCheck(f *vrrpFile) { f.hasSideCheck = true }
 
+// These are the host parts of the addresses of furtherInstance and furtherAddress.
+const instanceHost, addressHost = 30, 40
+
+// furtherAddresses returns the addresses that chores add. No client uses them.
+func (k *siteKind) furtherAddresses() []netip.Addr {
+	spare := func(host int) netip.Addr { return netip.MustParsePrefix(fmt.Sprintf(k.file(0).spare, host)).Addr() }
+	return []netip.Addr{spare(instanceHost), spare(addressHost), furtherLANsVIP}
+}
+
 func furtherInstance(f *vrrpFile) {
-	f.instances = append(f.instances, vrrpInstance{"BLOG", 61, "eth0", fmt.Sprintf(f.spare, 30), ""})
+	f.instances = append(f.instances, vrrpInstance{"BLOG", 61, "eth0", fmt.Sprintf(f.spare, instanceHost), ""})
 }
 
 // furtherAddress is not advertised, because keepalived ignores a peer with another list.
 func furtherAddress(f *vrrpFile) {
-	f.instances[0].lines += "\nvirtual_ipaddress_excluded {\n" + fmt.Sprintf(f.spare, 40) + " dev eth0\n}"
+	f.instances[0].lines += "\nvirtual_ipaddress_excluded {\n" + fmt.Sprintf(f.spare, addressHost) + " dev eth0\n}"
 }
 
 const furtherLink = "lan7"

@@ -50,8 +50,8 @@ type account struct {
 	blind []blindPeriod
 	// servesLate permits the excuse passesEarly.
 	servesLate bool
-	// unwatched is an address that has no client, or the zero value. An outage of it may be true.
-	unwatched netip.Addr
+	// unwatched are the addresses that have no client. An outage of one of them alone may be true.
+	unwatched []netip.Addr
 	// harmless means that nothing has happened for which an operator would have to act.
 	harmless bool
 	// checked means that the cluster has a --check, by which raftvip can know whether clients were served.
@@ -163,13 +163,19 @@ func (a account) greenOutages(node string) (all []untruth) {
 	return slices.CompactFunc(all, func(a, b untruth) bool { return a.period == b.period && a.excuse == b.excuse })
 }
 
+// namesAlone reports whether a reason is about an address, and not about a list that ends with it.
+func namesAlone(reason string, ip netip.Addr) bool {
+	before, _, found := strings.Cut(reason, ip.String()+": ")
+	return found && !strings.HasSuffix(before, " and ")
+}
+
 // falseOutages finds "outage" after statusLag of full service. It takes two such verdicts in a row, because
 // one can fall into a move that is shorter than the time between two requests.
 func (a account) falseOutages(node string) []untruth {
 	gaps, said := a.gaps(), a.verdicts[node]
 	for i := 1; i < len(said); i++ {
 		around := period{said[i].from - statusLag, said[i].to + statusEvery}
-		elsewhere := a.unwatched.IsValid() && strings.Contains(said[i].Reason, a.unwatched.String()+": ")
+		elsewhere := slices.ContainsFunc(a.unwatched, func(ip netip.Addr) bool { return namesAlone(said[i].Reason, ip) })
 		if lasts := said[i-1].State == api.Outage && said[i].State == api.Outage; lasts && !elsewhere && !slices.ContainsFunc(gaps, around.meets) {
 			return []untruth{{text: fmt.Sprintf("an outage that no client saw: at %.1f s %s said %q", said[i].from.Seconds(), node, said[i].Health)}}
 		}
@@ -416,6 +422,18 @@ func TestManualListsEveryExcuseOfTheJudge(t *testing.T) {
 	for _, spot := range blindSpots {
 		if !strings.Contains(page, "| "+string(spot)+" |") {
 			t.Errorf("docs/monitoring.md has no row for %q", spot)
+		}
+	}
+}
+
+func TestOnlyAnUnwatchedAddressAloneIsExcused(t *testing.T) {
+	for reason, want := range map[string]bool{
+		"no node serves 172.16.7.50: elected":                true,
+		"no node serves 192.0.2.10 and 172.16.7.50: elected": false,
+		"no node serves 192.0.2.10: elected":                 false,
+	} {
+		if namesAlone(reason, furtherLANsVIP) != want {
+			t.Errorf("%q: want %v", reason, want)
 		}
 	}
 }
