@@ -101,15 +101,20 @@ func TestLANInOneFileDoesNotDrawTheAddressToAFailure(t *testing.T) {
 // notify_fault of an old name would stop the service behind addresses that the node still has.
 func TestMergedInstancesReportNoFault(t *testing.T) {
 	const hook = "notify_fault /nonexistent/hook"
-	for _, ownership := range testutil.Sample("together", "separate") {
-		t.Run(ownership, func(t *testing.T) {
+	type site struct {
+		ownership string
+		reloads   [2]int // the machines, in order
+	}
+	ownerFirst, standbyFirst := [2]int{0, 1}, [2]int{1, 0}
+	for _, c := range testutil.Sample(site{"together", ownerFirst}, site{"together", standbyFirst}, site{"separate", ownerFirst}, site{"separate", standbyFirst}) {
+		t.Run(fmt.Sprintf("%s, n%d first", c.ownership, c.reloads[0]+1), func(t *testing.T) {
 			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
-				head := "raft {\n ownership " + ownership + "\n}\n"
+				head := "raft {\n ownership " + c.ownership + "\n}\n"
 				apart := func(priority int) string { return head + daemontest.File(priority, hook) + blog(priority, hook) }
 				all := w.Start(apart(150), apart(100))
-				for i, m := range all {
+				for _, i := range c.reloads {
 					time.Sleep(10 * time.Second)
-					mustReload(t, m, head+renamed(daemontest.File(150-50*i, hook, "virtual_ipaddress_excluded {", second.String()+"/24", "}")))
+					mustReload(t, all[i], head+renamed(daemontest.File(150-50*i, hook, "virtual_ipaddress_excluded {", second.String()+"/24", "}")))
 				}
 				wantStays(t, w, all[0])
 				for _, m := range all {

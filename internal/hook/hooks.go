@@ -147,18 +147,7 @@ func (h *Hooks) notifyChanges(running, ordinary, final context.Context, file *co
 		}
 	}
 	now := append(instances, groups(instances, file.SyncGroups)...)
-	here := make(map[Subject]bool)
-	for _, p := range now {
-		here[p.Subject] = true
-	}
-	for _, s := range slices.SortedFunc(maps.Keys(h.known), compareSubjects) {
-		if !here[s] {
-			if old := h.known[s]; !h.followRename(old, now) {
-				h.notify(gone(old, now))
-			}
-			delete(h.known, s)
-		}
-	}
+	h.followRemovals(now)
 	for _, p := range now {
 		if _, known := h.known[p.Subject]; !known {
 			before := h.followers[p.Subject] // it may still be running its final commands

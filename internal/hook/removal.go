@@ -1,11 +1,35 @@
 package hook
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 )
 
 // This file decides what becomes of a subject that a reload has removed.
+
+// followRemovals renames or ends each known subject that is missing now.
+func (h *Hooks) followRemovals(now []Present) {
+	missing := maps.Clone(h.known)
+	for _, p := range now {
+		delete(missing, p.Subject)
+	}
+	var masters, others []Present
+	for _, s := range slices.SortedFunc(maps.Keys(missing), compareSubjects) {
+		if old := missing[s]; old.State == Master {
+			masters = append(masters, old)
+		} else {
+			others = append(others, old)
+		}
+	}
+	// A merged instance continues a MASTER if it can, so that its hooks stop the service when it loses the addresses.
+	for _, old := range slices.Concat(masters, others) {
+		if !h.followRename(old, now) {
+			h.notify(gone(old, now, h.known))
+		}
+		delete(h.known, old.Subject)
+	}
+}
 
 // followRename passes the state of a subject that a reload has removed to a new one with its addresses, and
 // reports whether there is one. As under keepalived, a new name is no change of state.
@@ -33,9 +57,9 @@ func (h *Hooks) followRename(old Present, now []Present) bool {
 
 // gone returns the final state of a subject that was removed from this node. keepalived reports
 // FAULT unless notify_deleted is set, and reports nothing for a group.
-func gone(p Present, remaining []Present) Present {
+func gone(p Present, remaining []Present, before map[Subject]Present) Present {
 	switch {
-	case p.Kind == Group, p.State == Unknown, p.Provisional, isMerged(p, remaining):
+	case p.Kind == Group, p.State == Unknown, p.Provisional, isMerged(p, remaining, before):
 		p.State = Unknown
 	case p.Hooks.NotifyDeleted:
 		p.State = Deleted
@@ -48,12 +72,15 @@ func gone(p Present, remaining []Present) Present {
 
 // isMerged reports whether other instances continue all addresses of a removed one. Its hook would stop
 // their service. A link-local address proves nothing, because each link may have the same.
-func isMerged(old Present, remaining []Present) bool {
+func isMerged(old Present, remaining []Present, before map[Subject]Present) bool {
 	var continued []netip.Addr
 	for _, p := range remaining {
-		ownedElsewhere := p.OwnedBy != old.OwnedBy && p.State != Master && p.State != Unknown
-		if leaves := old.State == Master && ownedElsewhere; p.Kind == Instance && !leaves {
-			for _, a := range p.Addresses {
+		// The state before the reload decides, because a new ownership group has no owner yet.
+		// An instance that was MASTER runs its own hooks if another node wins that group.
+		was := before[p.Subject]
+		ownedElsewhere := was.OwnedBy != old.OwnedBy && was.State != Master && was.State != Unknown
+		if leaves := old.State == Master && ownedElsewhere && p.State != Master; p.Kind == Instance && !leaves {
+			for _, a := range slices.Concat(p.Addresses, p.Configured) {
 				continued = append(continued, a.Addr())
 			}
 		}

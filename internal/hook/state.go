@@ -73,6 +73,8 @@ type Present struct {
 	Lower     uint64
 	Reason    string
 	Addresses []netip.Prefix
+	// Configured has the addresses in this node's file. The cluster may not have taken that edit yet.
+	Configured []netip.Prefix
 	// Link is the interface on which the first of them was announced, or "".
 	Link  string
 	Hooks config.Hooks

@@ -27,6 +27,9 @@ func (o *Observers) present(s view) []hook.Present {
 	var out []hook.Present
 	for _, in := range s.File.Instances {
 		p := hook.Present{Subject: hook.Subject{Kind: hook.Instance, Name: in.Name}, Priority: in.Priority}
+		for _, a := range in.Addresses {
+			p.Configured = append(p.Configured, a.Prefix)
+		}
 		checks, checked := reports[in.Name]
 		if checked {
 			p.Priority = checks.Effective
@@ -39,9 +42,7 @@ func (o *Observers) present(s view) []hook.Present {
 			p.State, p.Reason = plainState(v, checks)
 			p.Owns = v.Up
 			p.OwnedBy = in.SyncGroup
-			for _, a := range in.Addresses {
-				p.Addresses = append(p.Addresses, a.Prefix)
-			}
+			p.Addresses = p.Configured
 			if len(v.Addresses) > 0 {
 				p.Link = v.Addresses[0].Link
 			}
