@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -14,6 +15,9 @@ import (
 
 func findPathProblems(found *verdict.List, s *state.State, reports map[string]health.Seen) {
 	live := slices.DeleteFunc(s.SortedNodes(), func(n state.NodeRecord) bool { return !alive(reports[n.ID]) })
+	if len(live) == 2 {
+		findDifferentLANs(found, live[0], live[1], reports)
+	}
 	for _, n := range live {
 		h := reports[n.ID]
 		for _, loss := range h.Path.Losses {
@@ -32,6 +36,17 @@ func findPathProblems(found *verdict.List, s *state.State, reports map[string]he
 			findMissingRoutes(found, n, live, reports)
 		}
 	}
+}
+
+// findDifferentLANs reports a pair that needs both of its LANs. If the owner loses the LAN that it advertises,
+// the standby still gets heartbeats, but cannot ask for a vote. Both nodes must agree, because a local bridge can have any subnet.
+func findDifferentLANs(found *verdict.List, a, b state.NodeRecord, reports map[string]health.Seen) {
+	better := reports[b.ID].Path.Unadvertised
+	if !better.IsValid() || !reports[a.ID].Path.Unadvertised.IsValid() {
+		return
+	}
+	p := found.Add(verdict.DifferentLANs, b.Name, "%s (%s) and %s (%s) advertise addresses on different LANs, so the pair may not fail over when the owner loses a link", a.Name, a.Address, b.Name, b.Address)
+	p.Fix = fmt.Sprintf(`let both nodes use one LAN: for example, write "advertise %s" in the raft block of %s, and reload it; if it listens on one address, change "listen" too, and restart it instead`, better, b.Name)
 }
 
 // awaitsMasterHook reports whether a hook may still set up the routes or the service of a standby.

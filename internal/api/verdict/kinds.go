@@ -110,6 +110,7 @@ var (
 	ServiceMisbound   = kind("service-misbound", warning, 0, "").warns("service")
 	NoDefaultRoute    = kind("no-default-route", warning, 0, "", OwnAddressLost).warns("interface")
 	PacketLoss        = kind("packet-loss", warning, 0, "check the cables, switch ports and load of both nodes; to see their errors, run on both: ip -s link").warns("heartbeat")
+	DifferentLANs     = kind("different-lans", warning, 0, "").warns("heartbeat")
 	LogOutputLost     = kind("log-output-lost", warning, 0, "start journald if it is stopped; if the log goes to a pipe, restart the daemon")
 	FailbackWaits     = kind("failback-waits", warning, 0, "wait if the hook copies data; if it never ends, set hook_timeout in the raft block, or use raftvip transfer")
 	MoveLoop          = kind("move-loop", warning, 0, "look for a check or a hook that fails only on the owner; see raftvip history")

@@ -103,3 +103,30 @@ func TestLongHabitJournaldStopsBesideWitnessAndScripts(t *testing.T) {
 func TestLongHabitsOnAnOrdinaryDay(t *testing.T) {
 	runDay(t, redisServer.logging(), dayMargin, []episode{{{restartBoth, theOwner, 0}}, {{handDiskOver, theOwner, 0}}, {{editAndRestart, theOwner, 0}}})
 }
+
+func TestLongHabitHeartbeatsMovedInOneFile(t *testing.T) {
+	p := newPair(t, pairSetup{gateway: true, cable: true})
+	p.form("lan")
+	advertise := func(n *Node, on netlab.Network) string { return "advertise " + n.Host.Addr4(on).String() }
+	moveToFront := func(n *Node) {
+		p.edit(n, advertise(n, netlab.Peer), advertise(n, netlab.Front))
+		run(t, n, "reload")
+	}
+	const warning = "advertise addresses on different LANs"
+	moveToFront(p.a)
+	for _, n := range p.Nodes {
+		serveName(t, n.Host, n.Name)
+		p.warns(n, warning)
+		if out := run(t, n, "status"); !strings.Contains(out, advertise(p.b, netlab.Front)) {
+			t.Errorf("the hint lacks the address:\n%s", out)
+		}
+	}
+	moveToFront(p.b)
+	p.await(p.a, "the end of the warning", func(st api.Status) bool { return !hasWarning(st, warning) })
+	p.settled("lan", p.a)
+	must(t, p.Lab.LinkDown(p.a.Host, netlab.Front))
+	netlab.MustWait(t, 30*time.Second, "a connection to the address", func() error {
+		_, err := dialName(t, p.Lab.Client(0), vip4)
+		return err
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -54,6 +55,8 @@ type Follower struct {
 	Moved func()
 	Log   *slog.Logger
 
+	listed *atomic.Pointer[addresses] // at the last check
+
 	recheck chan struct{} // holds a token when a check is requested
 	gone    time.Time     // since when the present address was found to be gone
 	pollAt  time.Time     // no poll is due before
@@ -65,7 +68,7 @@ type Follower struct {
 
 // NewFollower returns a follower that does nothing before Run.
 func NewFollower(f Follower) *Follower {
-	f.recheck = make(chan struct{}, 1)
+	f.recheck, f.listed = make(chan struct{}, 1), new(atomic.Pointer[addresses])
 	if raft := f.File().Raft; raft.Advertise == "" {
 		f.preferred = before(append([]string{f.Node.Self().Chosen}, raft.Peers...), f.Node.Advertise())
 	}
@@ -82,6 +85,15 @@ func before(list []string, address string) []string {
 
 // Notify requests another check of the addresses. It does not block.
 func (f *Follower) Notify() { wait.Notify(f.recheck) }
+
+// Unadvertised returns this host's address on the LAN of a member's IP:PORT, if this node advertises
+// one on another interface. Otherwise the result is not valid.
+func (f *Follower) Unadvertised(member string) netip.Addr {
+	if here := f.listed.Load(); here != nil {
+		return here.unadvertised(f.Node.Advertise(), member)
+	}
+	return netip.Addr{}
+}
 
 // Run follows this host's addresses until ctx ends.
 func (f *Follower) Run(ctx context.Context) {
@@ -141,6 +153,7 @@ func (f *Follower) follow() (again time.Duration) {
 	f.Node.LeftAddresses(func(ip netip.Addr) bool { return has[ip] })
 	id, present, c := f.Node.Self(), f.Node.Advertise(), f.File()
 	here := addresses{candidates(all), f.Virtual()}
+	f.listed.Store(&here)
 	id.Chosen = cmp.Or(here.firstGood(f.preferred), present)
 	next, err := Address(listed{f.Host, all}, id, c, f.Node.Reached(), here.vips)
 	f.logFailure(err)

@@ -101,3 +101,35 @@ func TestReloadKeepsAWorkingAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestUnadvertisedAddressOnAMembersLAN(t *testing.T) {
+	on := func(link int, prefix string) hostAddress {
+		return hostAddress{link: link, prefix: netip.MustParsePrefix(prefix)}
+	}
+	here := addresses{
+		own: []hostAddress{
+			on(1, "192.0.2.100/24"), on(1, "192.0.2.12/24"), on(1, "2001:db8::12/64"),
+			on(2, "10.98.0.12/24"), on(3, "10.98.0.13/24"), on(4, "198.51.100.100/24"),
+		},
+		vips: []netip.Addr{netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("198.51.100.100")},
+	}
+	for name, c := range map[string]struct{ advertised, member, want string }{
+		"different LANs":             {"10.98.0.12", "192.0.2.11", "192.0.2.12"},
+		"different LANs, IPv6":       {"10.98.0.12", "2001:db8::11", "2001:db8::12"},
+		"one LAN":                    {"192.0.2.12", "192.0.2.11", ""},
+		"two families on one LAN":    {"192.0.2.12", "2001:db8::11", ""},
+		"two interfaces on one LAN":  {"10.98.0.13", "10.98.0.11", ""},
+		"a routed member":            {"192.0.2.12", "203.0.113.11", ""},
+		"only a virtual address":     {"192.0.2.12", "198.51.100.11", ""},
+		"this node is behind NAT":    {"203.0.113.12", "192.0.2.11", ""},
+		"the member has a host name": {"10.98.0.12", "lb1.example", ""},
+	} {
+		var want netip.Addr
+		if c.want != "" {
+			want = netip.MustParseAddr(c.want)
+		}
+		if got := here.unadvertised(WithPort(c.advertised), WithPort(c.member)); got != want {
+			t.Errorf("%s: %v, want %v", name, got, want)
+		}
+	}
+}

@@ -1,8 +1,10 @@
 // Package clientpath finds signs that clients would not reach a service on this node: a wrong listening address,
-// a missing default route, or packet loss. It sends nothing. Each sign is a guess, so it is only reported.
+// a missing default route, packet loss, or a peer that uses another LAN.
+// It sends nothing. Each sign is a guess, so it is only reported.
 package clientpath
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -28,6 +30,8 @@ type Report struct {
 	// Routes has an entry for each family of the virtual addresses.
 	Routes []DefaultRoute `json:"routes,omitempty"`
 	Losses []Loss         `json:"losses,omitempty"`
+	// Unadvertised is the address of a pair's node on the LAN that only its peer advertises.
+	Unadvertised netip.Addr `json:"unadvertised,omitzero"`
 }
 
 // A DefaultRoute says whether a node has one for an address family.
@@ -61,7 +65,9 @@ type Config struct {
 	File    service.File
 	// Sockets returns those of the tracked services.
 	Sockets func() []service.Port
-	Log     *slog.Logger
+	// Unadvertised is the method of advertise.Follower.
+	Unadvertised func(member string) netip.Addr
+	Log          *slog.Logger
 }
 
 // A Watcher keeps the Report of one node.
@@ -88,7 +94,7 @@ func (w *Watcher) Report() Report {
 func (w *Watcher) Run(ctx context.Context) {
 	for wait.Sleep(ctx, wait.UntilAligned(lookEvery)) == nil {
 		s := w.Cluster.Known()
-		w.report.Store(&Report{Misbound: w.misbound(s), Routes: w.routes(s), Losses: w.losses(s)})
+		w.report.Store(&Report{Misbound: w.misbound(s), Routes: w.routes(s), Losses: w.losses(s), Unadvertised: w.unadvertised(s)})
 	}
 }
 
@@ -135,4 +141,12 @@ func (w *Watcher) losses(s *state.State) (all []Loss) {
 		}
 	}
 	return all
+}
+
+// unadvertised looks only at a pair, because three nodes may have a direct link between each two.
+func (w *Watcher) unadvertised(s *state.State) netip.Addr {
+	if both := s.SortedNodes(); len(both) == 2 {
+		return cmp.Or(w.Unadvertised(both[0].Address), w.Unadvertised(both[1].Address))
+	}
+	return netip.Addr{}
 }
