@@ -16,14 +16,15 @@ func (in *Instance) isKnownBy(ip netip.Addr) bool {
 	return in.VRRP == nil && !ip.IsLinkLocalUnicast() && slices.ContainsFunc(in.Addresses, func(a Address) bool { return a.Prefix.Addr() == ip })
 }
 
-func (in *Instance) standsFor(shared state.Instance) bool {
+// StandsFor reports whether in has an address of the cluster's instance, whatever their names.
+func (in *Instance) StandsFor(shared state.Instance) bool {
 	return shared.VRRP == "" && slices.ContainsFunc(shared.Addresses, func(a state.Address) bool { return in.isKnownBy(a.Prefix.Addr()) })
 }
 
 // NameIn returns the name of the cluster's instance that has the addresses of in, or else in's own name.
 // It is for an instance whose name the cluster does not have.
 func (in *Instance) NameIn(cluster []state.Instance) string {
-	if i := slices.IndexFunc(cluster, in.standsFor); i >= 0 {
+	if i := slices.IndexFunc(cluster, in.StandsFor); i >= 0 {
 		return cluster[i].Name
 	}
 	return in.Name
@@ -36,7 +37,7 @@ func (c *Config) InstancesFor(cluster []state.Instance) map[string]*Instance {
 		if byName[shared.Name] != nil {
 			continue
 		}
-		if i := slices.IndexFunc(c.Instances, func(in *Instance) bool { return in.standsFor(shared) }); i >= 0 {
+		if i := slices.IndexFunc(c.Instances, func(in *Instance) bool { return in.StandsFor(shared) }); i >= 0 {
 			byName[shared.Name] = c.Instances[i]
 		}
 	}

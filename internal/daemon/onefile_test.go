@@ -126,3 +126,26 @@ func TestMergedInstancesReportNoFault(t *testing.T) {
 		})
 	}
 }
+
+func TestMergedInstanceIsMasterWhileTheNodeOwnsAPart(t *testing.T) {
+	const head, hooks = "raft {\n ownership separate\n}\n", "notify_backup /nonexistent/hook\n notify_fault /nonexistent/hook"
+	merged := func(priority int) string {
+		return head + renamed(daemontest.File(priority, hooks, "virtual_ipaddress_excluded {", second.String()+"/24", "}"))
+	}
+	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+		all := w.Start(head+daemontest.File(150)+blog(100), head+daemontest.File(100)+blog(150))
+		w.AwaitOwner(second, all[1])
+		wantStays(t, w, all[0])
+		mustReload(t, all[1], merged(100))
+		time.Sleep(10 * time.Second)
+		if runs := all[1].Status().Hooks; len(runs) > 0 || w.Owner(second) != all[1] {
+			t.Fatalf("%v owns the second address, and n2 ran %+v", w.Owner(second), runs)
+		}
+		mustReload(t, all[0], merged(150))
+		w.AwaitOwner(second, all[0])
+		time.Sleep(10 * time.Second)
+		if runs := all[1].Status().Hooks; len(runs) != 1 || runs[0].Hook != "notify_backup" {
+			t.Errorf("n2 has lost its address, and ran %+v", runs)
+		}
+	})
+}

@@ -76,14 +76,27 @@ func plainState(v api.VirtualRouter, checks check.InstanceReport) (hook.State, s
 	return hook.StateOf(facts), v.Why
 }
 
+// counterpart returns the cluster's instance for one of the file. A merged instance has several until the
+// cluster takes the edit. One that this node owns comes first, because its service must keep running.
+func (c view) counterpart(in *config.Instance) (sharedInstance, bool) {
+	if shared, ok := c.instances[in.Name]; ok {
+		return shared, true
+	}
+	for _, listed := range c.Cluster.Instances {
+		shared := c.instances[listed.Name]
+		if owned := shared.group != nil && shared.group.Owner.Holds(c.At); owned && in.StandsFor(listed) {
+			return shared, true
+		}
+	}
+	shared, ok := c.instances[in.NameIn(c.Cluster.Instances)]
+	return shared, ok
+}
+
 // present fills in what this node is in an instance of the cluster. It returns false
 // if the cluster does not have it.
 func (c view) present(in *config.Instance, p *hook.Present, v api.VirtualRouter, speaks bool) bool {
 	s := c.Cluster
-	shared, ok := c.instances[in.Name]
-	if !ok {
-		shared, ok = c.instances[in.NameIn(s.Instances)]
-	}
+	shared, ok := c.counterpart(in)
 	if !ok {
 		return false
 	}
