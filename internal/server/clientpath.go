@@ -41,12 +41,13 @@ func findPathProblems(found *verdict.List, s *state.State, reports map[string]he
 // findDifferentLANs reports a pair that needs both of its LANs. If the owner loses the LAN that it advertises,
 // the standby still gets heartbeats, but cannot ask for a vote. Both nodes must agree, because a local bridge can have any subnet.
 func findDifferentLANs(found *verdict.List, a, b state.NodeRecord, reports map[string]health.Seen) {
-	better := reports[b.ID].Path.Unadvertised
-	if !better.IsValid() || !reports[a.ID].Path.Unadvertised.IsValid() {
+	ofA, ofB := reports[a.ID].Path.Unadvertised, reports[b.ID].Path.Unadvertised
+	if !ofA.IsValid() || !ofB.IsValid() {
 		return
 	}
-	p := found.Add(verdict.DifferentLANs, b.Name, "%s (%s) and %s (%s) advertise addresses on different LANs, so the pair may not fail over when the owner loses a link", a.Name, a.Address, b.Name, b.Address)
-	p.Fix = fmt.Sprintf(`let both nodes use one LAN: for example, write "advertise %s" in the raft block of %s, and reload it; if it listens on one address, change "listen" too, and restart it instead`, better, b.Name)
+	p := found.Add(verdict.DifferentLANs, b.Name, "%s (%s) and %s (%s) advertise addresses on different LANs, so the pair may not fail over while either LAN is down", a.Name, a.Address, b.Name, b.Address)
+	p.Fix = fmt.Sprintf(`choose one LAN that works: write either "advertise %s" in the raft block of %s, or "advertise %s" in that of %s, and reload that node; `+
+		`if it listens on one address, change "listen" too, and restart it instead`, ofA, a.Name, ofB, b.Name)
 }
 
 // awaitsMasterHook reports whether a hook may still set up the routes or the service of a standby.

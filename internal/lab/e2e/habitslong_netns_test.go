@@ -117,8 +117,8 @@ func TestLongHabitHeartbeatsMovedInOneFile(t *testing.T) {
 	for _, n := range p.Nodes {
 		serveName(t, n.Host, n.Name)
 		p.warns(n, warning)
-		if out := run(t, n, "status"); !strings.Contains(out, advertise(p.b, netlab.Front)) {
-			t.Errorf("the hint lacks the address:\n%s", out)
+		if out := run(t, n, "status"); !strings.Contains(out, advertise(p.b, netlab.Front)) || !strings.Contains(out, advertise(p.a, netlab.Peer)) {
+			t.Errorf("the hint lacks an address:\n%s", out)
 		}
 	}
 	moveToFront(p.b)
