@@ -150,10 +150,7 @@ func (r *Rig) instances(b *strings.Builder, h *netlab.Host, priority int, first 
 	base := priority
 	for i, as := range groups {
 		if r.Setup.Spread {
-			state, priority = "BACKUP", base
-			if r.bestFor(i) == h {
-				state, priority = "MASTER", vrrpBase+vrrpStep
-			}
+			state, priority = spreadRole(base, r.bestFor(i) == h)
 		}
 		fmt.Fprintf(b, "vrrp_instance V%d {\n    state %s\n    interface %v\n    virtual_router_id %d\n    priority %d\n%s", i+1, state, r.Peers(), i%255+1, priority, about)
 		if r.Setup.Check {
@@ -169,6 +166,14 @@ func (r *Rig) instances(b *strings.Builder, h *netlab.Host, priority int, first 
 		}
 		b.WriteString("    }\n}\n")
 	}
+}
+
+// spreadRole returns a node's state and priority in an instance, where the instances are spread.
+func spreadRole(base int, best bool) (state string, priority int) {
+	if best {
+		return "MASTER", vrrpBase + vrrpStep
+	}
+	return "BACKUP", min(base, vrrpBase)
 }
 
 // bestFor is the node that is to have an instance, by its number from 0, where they are
