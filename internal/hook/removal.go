@@ -79,7 +79,8 @@ func isMerged(old Present, remaining []Present, before map[Subject]Present) bool
 		// An instance that was MASTER runs its own hooks if another node wins that group.
 		was := before[p.Subject]
 		ownedElsewhere := was.OwnedBy != old.OwnedBy && was.State != Master && was.State != Unknown
-		if leaves := old.State == Master && ownedElsewhere && p.State != Master; p.Kind == Instance && !leaves {
+		addressesLeave := old.State == Master && ownedElsewhere && p.State != Master
+		if p.Kind == Instance && !addressesLeave {
 			for _, a := range slices.Concat(p.Addresses, p.Configured) {
 				continued = append(continued, a.Addr())
 			}
