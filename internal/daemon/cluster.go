@@ -46,7 +46,8 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 	}
 	d.tiebreak = tiebreak.New(tiebreak.Config{
 		Log: d.log, File: d.file.Config, DataDir: d.data.Path(), Owners: d.runners,
-		Links: d.links, Changed: &d.snapshots, IsVirtual: d.isVirtual, Env: d.env.Tiebreak,
+		Links: d.links, Changed: &d.snapshots, LinksChanged: d.linksChanged(),
+		IsVirtual: d.isVirtual, SourceTowards: d.env.Addresses.SourceTowards, Env: d.env.Tiebreak,
 	})
 	d.member, err = member.Open(cluster.Options{
 		DataDir: d.data, Identity: id, External: external, Listener: d.env.Network.Port(), Machine: d.env.Machine.Facts,

@@ -198,6 +198,14 @@ func (d *Daemon) links() []vip.Link {
 	return d.kernel.Links.Current()
 }
 
+// linksChanged returns the signal for a new result of links, or nil on a witness.
+func (d *Daemon) linksChanged() *wait.Signal {
+	if d.kernel.Witness() {
+		return nil
+	}
+	return &d.kernel.Links.Changed
+}
+
 // memberAt names the member that is reached at an address, or is "".
 func (d *Daemon) memberAt(addr netip.Addr) string {
 	for _, n := range d.node.State().Nodes {

@@ -27,6 +27,9 @@ const linkPause = 100 * time.Millisecond
 
 // Links are this node's interfaces, without the addresses that raftvip has put there.
 type Links struct {
+	// Changed is notified when Current has a new result.
+	Changed wait.Signal
+
 	log  *slog.Logger
 	host interface{ Links() ([]vip.Link, error) }
 	// stale holds a signal after an event.
@@ -184,8 +187,9 @@ func withoutOwn(l vip.Link) vip.Link {
 
 func (l *Links) store(links []vip.Link) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	l.list = links
+	l.mu.Unlock()
+	l.Changed.Notify()
 }
 
 // known returns the interfaces as they were last seen, nil if they never were.

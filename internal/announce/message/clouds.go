@@ -17,6 +17,8 @@ type CloudDriver struct {
 	Uses []string
 	// Keyed is true if credentials are required because the cloud has no instance roles.
 	Keyed bool
+	// DirectCables is true if a cable can join two of the provider's machines.
+	DirectCables bool
 	// Timeout is the default timeout of a request.
 	Timeout time.Duration
 	// Pace is the shortest default interval between routine requests, where the provider's quota is very small.
@@ -80,7 +82,7 @@ var CloudDrivers = map[string]CloudDriver{
 	"digitalocean":  {Uses: []string{"credentials", "metadata"}, Keyed: true, Timeout: quick, Ways: []Way{{"reserved_ip", "", 0, 0}}},
 	"gcp":           {Uses: []string{"project", "credentials", "metadata"}, Timeout: slow, Ways: []Way{{"alias_ip", "[RANGE]", 0, 1}, {"route", "NETWORK [tag TAG] [destination PREFIX]", 1, 1}}},
 	"hetzner":       {Uses: []string{"credentials", "metadata"}, Keyed: true, Timeout: quick, SlowestVerify: time.Minute, Ways: []Way{{"floating_ip", "[NAME]", 0, 1}, {"alias_ip", "", 0, 0}}},
-	"hetzner_robot": {Uses: []string{"credentials"}, Keyed: true, Timeout: slow, Pace: 5 * time.Minute, Ways: []Way{{"failover_ip", "", 0, 0}}},
+	"hetzner_robot": {Uses: []string{"credentials"}, Keyed: true, DirectCables: true, Timeout: slow, Pace: 5 * time.Minute, Ways: []Way{{"failover_ip", "", 0, 0}}},
 	"oci":           {Uses: []string{"region", "credentials", "profile", "metadata", "fencing"}, Timeout: quick, Ways: []Way{{"private_ip", "", 0, 0}}},
 	"openstack":     {Uses: []string{"region", "credentials", "profile", "metadata", "fencing"}, Keyed: true, Timeout: quick, Ways: []Way{{"floating_ip", "", 0, 0}, {"allowed_address_pair", "", 0, 0}}},
 }

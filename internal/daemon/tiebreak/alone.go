@@ -117,8 +117,8 @@ func (d *description) alone(t state.Tiebreak) {
 			fix = fmt.Sprintf("start %s; or make sure that it is off, and promote the application on %s so that the check passes", d.peer, d.self)
 		}
 		d.problem(fix, "%s, and %s cannot stand in: %s", peer, d.self, d.hindrance)
-	case !d.Away.Runs && d.failsCheck:
-		d.problem(fmt.Sprintf("fix that, or start %s; only if %[1]s is off, serve despite the check with: systemctl restart raftvip", d.peer),
+	case !d.Away.Runs && d.despite != "":
+		d.problem(fmt.Sprintf("fix that, or start %s; only if %[1]s is off, serve despite %[2]s with: systemctl restart raftvip", d.peer, d.despite),
 			"%s, and %s cannot stand in: %s", peer, d.self, d.hindrance)
 	case onLAN && !d.Away.Runs && d.waive != "":
 		d.problem(fmt.Sprintf("start %s or the gateway; or serve without both, at the risk of two owners if %[1]s is only cut off: %s", d.peer, d.waive),

@@ -46,16 +46,17 @@ func (s *Service) ownerOnLAN(group string) lan.Owner {
 // watchCloud gives leases under tiebreak cloud until ctx ends.
 func (s *Service) watchCloud(ctx context.Context) {
 	w := cloud.Watcher{
-		Log: s.cfg.Log, Now: boottime.Now, Vote: s.keeper.Vote(), Role: s.cfg.Owners.RoleInCloud, Changed: s.cfg.Owners.Reconsider,
+		Log: s.cfg.Log, Now: boottime.Now, Vote: s.keeper.Vote(), Role: s.roleInCloud, Changed: s.cfg.Owners.Reconsider,
 		Applies: func() bool { return s.inCloud() && s.obstacle(state.TiebreakCloud) == nil },
 	}
 	w.Run(ctx)
 }
 
-// reportCloud passes the results of the announcers' preflights on to the peer until ctx ends.
+// reportCloud passes the results of the announcers' preflights on to the peer, and notes this node's end of the way there, until ctx ends.
 func (s *Service) reportCloud(ctx context.Context) {
 	woken := make(wait.Token, 1)
 	s.cfg.Changed.Subscribe(woken)
+	s.cfg.LinksChanged.Subscribe(woken)
 	for {
 		changed, status := s.keeper.Changed(), s.keeper.Status()
 		if status.Pair.Tiebreak == byCloud {
@@ -63,6 +64,7 @@ func (s *Service) reportCloud(ctx context.Context) {
 				s.keeper.Report(status.Pair.Series, result)
 				changed = s.keeper.Changed() // the report itself is no news
 			}
+			s.followOwnEnd()
 			s.keeper.Vote().Alarm() // the watcher may apply now
 		}
 		select {
@@ -161,8 +163,8 @@ func notByARP(instance string, announcers []config.Announcer) error {
 type cloudFacts struct {
 	// lost means that the peer has taken the addresses through the provider's API.
 	lost bool
-	// failsCheck is a hindrance that a restart ends, because the daemon then forgets its peer's last report.
-	failsCheck bool
+	// despite names a hindrance that a restart ends, or is "". The daemon then forgets its peer's last report, and its own end.
+	despite string
 	// heldBack is api.AwayPeer.Unreplaced for some group.
 	heldBack bool
 	// cutOff means that an owner reaches neither its peer nor the API.
@@ -178,16 +180,19 @@ func (s *Service) cloudHindrance() (why string, f cloudFacts) {
 	}
 	why = "it must reach the provider's API"
 	for id, g := range s.keeper.Vote().Groups() {
-		role, v := s.cfg.Owners.RoleInCloud(id), g.View()
+		role, v := s.roleInCloud(id), g.View()
 		f.lost, f.heldBack = f.lost || role.Lost, f.heldBack || role.HeldBack(v)
 		f.cutOff = f.cutOff || role.Owning && role.Outdated
 		f.unseen = f.unseen || role.Owning && role.Unseen
 		switch {
 		case role.Empty:
 		case role.Useless:
-			why, f.failsCheck = "its services are down", false
+			why, f.despite = "its services are down", ""
+		case role.EndLost:
+			peer, _ := s.peer()
+			why, f.despite = describeLoss(s.followOwnEnd(), peer.Name), "the interface"
 		case role.FailedFirst(v):
-			why, f.failsCheck = "its check "+s.node.Known().Settings.Check+" fails, and has failed since before its peer fell silent", true
+			why, f.despite = "its check "+s.node.Known().Settings.Check+" fails, and has failed since before its peer fell silent", "the check"
 		}
 	}
 	return why, f

@@ -63,8 +63,12 @@ type Config struct {
 	Owners  Owners
 	Links   func() []vip.Link
 	// Changed is notified when the interfaces may have changed.
-	Changed   *wait.Signal
-	IsVirtual func(netip.Addr) bool
+	Changed *wait.Signal
+	// LinksChanged is notified when Links has a new result. It is nil on a witness.
+	LinksChanged *wait.Signal
+	IsVirtual    func(netip.Addr) bool
+	// SourceTowards is that of advertise.Host.
+	SourceTowards func(address string) (netip.Addr, bool)
 	Env
 }
 
@@ -72,6 +76,8 @@ type Config struct {
 type Env struct {
 	Network  lan.Network
 	Register pair.Register
+	// IsCard is netcard.Is.
+	IsCard func(index int) (bool, error)
 }
 
 // A Service runs the tie-breakers of one daemon.
@@ -83,6 +89,7 @@ type Service struct {
 	announcers *announce.Announcers
 	trial      trial
 	waiver     waiver
+	ownEnd     ownEnd
 	// setting serializes the changes of the tie-breaker that start on this node, and committing those
 	// that it commits as leader. preparing serializes the writes of ssh keys.
 	setting, committing, preparing wait.Mutex

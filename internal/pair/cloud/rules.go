@@ -14,6 +14,8 @@ type Role struct {
 	Empty, Owning, Fit, Useless bool
 	// WorseFor is how long the operator's check has failed on this node, if it passed in the peer's last report.
 	WorseFor time.Duration
+	// EndLost is End.Explains: this node is probably the one that is cut off.
+	EndLost bool
 	// Here, Outdated, Unseen, MayAsk, Vacant and Lost are those of schedule.Observation.
 	Here, Outdated, Unseen, MayAsk, Vacant, Lost bool
 }
@@ -26,7 +28,10 @@ const reportDelay = 3 * time.Second
 func (r Role) FailedFirst(v pair.View) bool { return r.WorseFor > v.Silence+reportDelay }
 
 // helps reports whether clients would gain if this node took the addresses.
-func (r Role) helps(v pair.View) bool { return !r.Useless && (!r.FailedFirst(v) || r.Vacant) }
+func (r Role) helps(v pair.View) bool {
+	servesWorse := r.FailedFirst(v) || r.EndLost
+	return !r.Useless && (!servesWorse || r.Vacant)
+}
 
 // HeldBack reports whether only this node's own condition keeps it from replacing a silent peer.
 func (r Role) HeldBack(v pair.View) bool {

@@ -43,7 +43,7 @@ func newKernel(p *process) *kernel {
 		p.w.Wiring.Boot(p.Machine, k.Host)
 	} else {
 		k.ChangeLink(Link, func(l *vip.Link) { l.MAC = p.MAC })
-		k.Configure(Link, p.IP.String()+"/24")
+		k.Configure(Link, p.ownIP().String()+"/24")
 	}
 	if p.w.Loopbacks {
 		k.AddLink(placement.Loopback)
@@ -59,6 +59,20 @@ func newKernel(p *process) *kernel {
 
 // Host returns the interfaces of the running daemon, for a test to change.
 func (m *Machine) Host() *viptest.Host { return m.process.kernel.Host }
+
+// isCard implements tiebreak.Env.IsCard.
+func (p *process) isCard(index int) (bool, error) {
+	links, err := p.kernel.Links()
+	return slices.ContainsFunc(links, func(l vip.Link) bool { return l.Index == index && !slices.Contains(p.Tunnels, l.Name) }), err
+}
+
+// ownIP returns the address that Link has at boot.
+func (m *Machine) ownIP() netip.Addr {
+	if m.BehindNAT {
+		return netip.AddrFrom4([4]byte{192, 0, 2, 200 + m.MAC[5]})
+	}
+	return m.IP
+}
 
 // OpenKernel implements daemon.Machine.
 func (p *process) OpenKernel(c dataplane.Config) (*dataplane.Kernel, error) {

@@ -47,6 +47,10 @@ type Machine struct {
 	Units Units
 	// NoDefaultRoute and ForwardsPorts are what the daemon finds in its routes and NAT rules. They affect no packet.
 	NoDefaultRoute, ForwardsPorts atomic.Bool
+	// Tunnels names the interfaces that are no network cards.
+	Tunnels []string
+	// BehindNAT means that Link has another address than IP.
+	BehindNAT bool
 	// Keepalived are the keepalived processes on the machine.
 	Keepalived []keepalived.Process
 	// Log, if not nil, receives the daemon's log in place of the world's trace.

@@ -75,7 +75,8 @@ func (p *process) run(ctx context.Context) error {
 		Log: slog.New(slog.NewTextHandler(queue, nil)).With("on", p.Name), Machine: p, Network: p, Addresses: p.w.Net.Endpoint(p.IP),
 		Inspector: inspector{p}, Service: service{p}, Units: &p.Units, Sockets: &p.Units, Knocks: knocks{p.Machine},
 		Files:   &config.Options{HostName: p.Name, FS: syntax.Rooted(&p.files)},
-		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: p.frames(), Register: registerClient{p}}, PauseClock: p.clock.now, OpenCloud: p.openCloud,
+		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: p.frames(), Register: registerClient{p}, IsCard: p.isCard},
+		PauseClock: p.clock.now, OpenCloud: p.openCloud,
 	}
 	for {
 		d, err := daemon.Start(ctx, configfile.Settings{ConfigPath: p.ConfigPath, DataDir: p.Dir, Program: "test"}, env, nil)
