@@ -154,10 +154,17 @@ func (s *Service) tryWith(ctx context.Context, peer state.NodeRecord, t state.Ti
 		api.Progress(ctx, "testing %s from %s", t, s.node.Self().Name)
 	}
 	if t.Mode != state.TiebreakRegister {
-		if _, err := s.tryHere(ctx, t); err != nil {
-			return t, err
+		_, err := s.tryHere(ctx, t)
+		if err == nil {
+			return t, there(t)
 		}
-		return t, there(t)
+		// If the peer has no gateway, the pair must do without one, so a failed test of this node's gateway does not matter.
+		if usesDefaultGateway := t.Mode == state.TiebreakLAN && t.Gateway == ""; usesDefaultGateway && refusedWith(err, state.CodeBadRequest) {
+			if theirs := there(t); refusedWith(theirs, codeNoGateway) {
+				return t, theirs
+			}
+		}
+		return t, err
 	}
 	s.awaitRejoin(ctx)
 	store, err := s.openRegister(t.Register)

@@ -41,6 +41,20 @@ func TestEachSettingKeepsTheAddressUpAndItsPromise(t *testing.T) {
 	}
 }
 
+// Two routers share one outside address. Only the owner has a route there, and that gateway ignores its questions.
+func TestSilentGatewayDoesNotMatterIfThePeerHasNone(t *testing.T) {
+	onLAN(t, daemontest.LANFaults{GatewayOff: true}, func(p lanPair) {
+		p.LAN.Set(daemontest.LANFaults{GatewayOff: true, NoRouteOn: p.standby})
+		for _, m := range p.Machines {
+			if _, err := set(m, "lan"); !strings.Contains(api.HintOf(err), "raftvip tiebreak set lan gateway none") {
+				p.t.Errorf("on %v, tiebreak set lan returns %v, and hints %q", m, err, api.HintOf(err))
+			}
+		}
+		p.awaitSetting("lan gateway none")
+		p.expect(p.standby, timeout*105/100, func() { p.owner.PowerOff() })
+	})
+}
+
 func TestRefusedSettingChangesNothing(t *testing.T) {
 	for name, tt := range testutil.SampleNamed(map[string]struct {
 		peerFile, setting string

@@ -46,6 +46,8 @@ type LAN struct {
 type LANFaults struct {
 	// NoRoute means that the machines have no default route.
 	NoRoute bool
+	// NoRouteOn is the only machine without one.
+	NoRouteOn *Machine
 	// GatewayOff means that the gateway does nothing, and NoForwarding that it only answers ARP.
 	GatewayOff, NoForwarding bool
 	// GatewayIgnores is a machine for which the gateway is off.
@@ -168,7 +170,7 @@ type lanPort struct{ *process }
 func (p lanPort) DefaultGateway(vip.Link) (netip.Addr, error) {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
-	if p.w.LAN.faults.NoRoute {
+	if f := p.w.LAN.faults; f.NoRoute || f.NoRouteOn == p.Machine {
 		return netip.Addr{}, nil
 	}
 	return Router, nil
