@@ -22,6 +22,11 @@ func confirmedOrFailed(a api.Announcer) bool {
 	return confirmed(a) || a.Error != "" && !message.Class(a.Class).Passing()
 }
 
+// refused reports whether a move fails until an operator changes something.
+func refused(a api.Announcer) bool { return a.Error != "" && message.Class(a.Class).Lasting() }
+
+func confirmedOrRefused(a api.Announcer) bool { return confirmed(a) || refused(a) }
+
 // awaitsProvider reports whether the move of a group's addresses has not ended. The previous owner answers
 // meanwhile. It is false if no node could make that move.
 func (srv *Server) awaitsProvider(t GroupView, ended func(api.Announcer) bool) bool {
@@ -51,10 +56,11 @@ func (srv *Server) undelivered(t GroupView, ended func(api.Announcer) bool) bool
 // AwaitProvider waits while a provider moves addresses, so that whatever follows may stop the previous owner.
 // It returns false if a move has failed or still goes on.
 func (srv *Server) AwaitProvider(ctx context.Context) bool {
-	return srv.awaitMoves(ctx, srv.awaitsProvider)
+	return srv.awaitMoves(ctx, confirmedOrFailed, srv.awaitsProvider)
 }
 
-func (srv *Server) awaitMoves(ctx context.Context, pending func(t GroupView, ended func(api.Announcer) bool) bool) bool {
+// awaitMoves waits until each move is over, and reports whether all are confirmed.
+func (srv *Server) awaitMoves(ctx context.Context, over func(api.Announcer) bool, pending func(t GroupView, ended func(api.Announcer) bool) bool) bool {
 	all := func(ended func(api.Announcer) bool) bool {
 		return !slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return pending(t, ended) })
 	}
@@ -65,7 +71,7 @@ func (srv *Server) awaitMoves(ctx context.Context, pending func(t GroupView, end
 	api.Progress(ctx, "waiting until the cloud provider confirms the move")
 	ctx, cancel := context.WithTimeout(ctx, stopbudget.Provider)
 	defer cancel()
-	for !all(confirmedOrFailed) {
+	for !all(over) {
 		if wait.Sleep(ctx, providerPoll) != nil {
 			break
 		}

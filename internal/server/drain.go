@@ -39,8 +39,7 @@ func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Don
 		srv.Tiebreaker.IgnoreDrain(false) // an earlier undrain must not be committed after this request
 	}
 	if err == nil && in.Drained && !srv.awaitProviderAfter(ctx, in) {
-		return api.Done{}, state.Refuse(state.CodeUncertain, keepRunning,
-			"%s is drained, but the cloud provider has not confirmed the move, so clients may still reach it", in.Node)
+		return api.Done{}, srv.unconfirmedDrain(in.Node)
 	}
 	if err == nil && in.Drained && in.Group == "" {
 		done.Warnings = append(done.Warnings, drainWarnings(srv.StatusHere(), in.Node)...)
@@ -48,10 +47,24 @@ func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Don
 	return done, err
 }
 
+// unconfirmedDrain returns the error for a move that the provider has not confirmed. It advises waiting only if that can help.
+func (srv *Server) unconfirmedDrain(drained string) error {
+	text, reports := drained+" is drained, but the cloud provider has not confirmed the move, so clients may still reach it", srv.Reports.Seen()
+	for _, n := range srv.Node.State().SortedNodes() {
+		announcers := reports[n.ID].Announcers
+		if i := slices.IndexFunc(announcers, refused); i >= 0 && n.Name != drained {
+			return state.Refuse(state.CodeUncertain, fmt.Sprintf("keep the node running; fix that on %s, and repeat this command", n.Name),
+				"%s; on %s, %s fails: %s", text, n.Name, announcers[i].Announcer, announcers[i].Error)
+		}
+	}
+	return state.Refuse(state.CodeUncertain, keepRunning, "%s", text)
+}
+
 // awaitProviderAfter reports whether the provider delivers to the successors of a drained node. Until then that
 // node serves, even if its successor has given up. Only a forced drain and a node in fault need no successor.
+// It waits through failed attempts, because the successor retries them.
 func (srv *Server) awaitProviderAfter(ctx context.Context, in api.DrainRequest) bool {
-	return srv.awaitMoves(ctx, func(t GroupView, ended func(api.Announcer) bool) bool {
+	return srv.awaitMoves(ctx, confirmedOrRefused, func(t GroupView, ended func(api.Announcer) bool) bool {
 		switch concerned := in.Group == "" || in.Group == t.Name || in.Group == t.ID; {
 		case !concerned:
 			return false
