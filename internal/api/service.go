@@ -70,6 +70,8 @@ type Service struct {
 	Error string `json:"error,omitempty"`
 	// Checking is set for a new service whose state is not known yet.
 	Checking bool `json:"checking,omitempty"`
+	// Presumed is set while Checking, if nothing shows yet that the service runs. Only the node itself knows it.
+	Presumed bool `json:"-"`
 	// Cause is why the service is down, or why a new one was: "crashed", "hung", "restarted", "stopped", "shutdown",
 	// "starting", "absent" or, for a URL, "failed". Detail says how a URL has failed.
 	Cause  ServiceCause `json:"cause,omitempty"`

@@ -253,12 +253,12 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 }
 
 // Useless reports whether systemd shows all of the group's services as down, and no hook may start them.
-// A failed URL does not count, because clients may be served nevertheless.
+// A service without a marker counts as down until systemd has answered. A failed URL does not count, because clients may be served nevertheless.
 func (g GroupReport) Useless() bool {
 	isUnit := func(s api.Service) bool { return !s.IsCheck() }
 	mayServe := func(s api.Service) bool {
 		untracked := s.Error != "" && s.Cause != api.ServiceAbsent
-		return isUnit(s) && (s.State != api.ServiceDown || untracked)
+		return isUnit(s) && (s.State != api.ServiceDown && !s.Presumed || untracked)
 	}
 	return slices.ContainsFunc(g.Services, isUnit) && !slices.ContainsFunc(g.Services, mayServe) && !g.Duties.MasterHook
 }

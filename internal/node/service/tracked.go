@@ -137,6 +137,7 @@ func (t *tracked) judge(now time.Time) {
 	s := &t.shown
 	awaitsMarker := t.marker.IsZero() && t.answer.settledUp()
 	s.Checking = !t.setUp && (!t.answer.given || awaitsMarker)
+	s.Presumed = s.Checking && !t.answer.given && t.marker.IsZero()
 	s.Full, s.Error = t.stall.full(), ""
 	s.Unbound = ""
 	if s.Checking || t.runs() && !t.stall.hung() {

@@ -16,10 +16,10 @@ type Units struct {
 	mu      sync.Mutex
 	all     map[string]*unit
 	changed wait.Signal
-	// setUpTakes is how long Track takes.
-	setUpTakes time.Duration
-	passes     func(to netip.AddrPort) bool
-	response   error
+	// setUpTakes is how long Track takes, and showTakes how long Show does.
+	setUpTakes, showTakes time.Duration
+	passes                func(to netip.AddrPort) bool
+	response              error
 }
 
 type unit struct {
@@ -87,6 +87,9 @@ func (u *Units) AwaitExit(ctx context.Context, of tracker.Unit) (exit tracker.Ex
 // SlowDown makes each later set-up of tracking take that long.
 func (u *Units) SlowDown(by time.Duration) { u.change("", func(*unit) { u.setUpTakes = by }) }
 
+// AnswerAfter makes systemd take that long for each later question.
+func (u *Units) AnswerAfter(delay time.Duration) { u.change("", func(*unit) { u.showTakes = delay }) }
+
 // Tracks reports whether the tracking unit of a service is enabled.
 func (u *Units) Tracks(name string) bool {
 	u.mu.Lock()
@@ -140,7 +143,15 @@ func (u *Units) Watch(ctx context.Context, changed func()) error {
 }
 
 // Show implements service.Manager.
-func (u *Units) Show(_ context.Context, name string) (tracker.Unit, error) {
+func (u *Units) Show(ctx context.Context, name string) (tracker.Unit, error) {
+	u.mu.Lock()
+	takes := u.showTakes
+	u.mu.Unlock()
+	if takes > 0 {
+		if err := wait.Sleep(ctx, takes); err != nil {
+			return tracker.Unit{}, err
+		}
+	}
 	s := u.get(name)
 	out := tracker.Unit{ActiveState: "inactive", Cgroups: []tracker.Cgroup{{ID: s.cgroup, Dir: name}}}
 	switch {
