@@ -77,7 +77,7 @@ type AwayPeer struct {
 	// Runs is true while its frames arrive on the LAN. Serves has the IDs of the groups that it serves.
 	Runs   bool     `json:"runs,omitempty"`
 	Serves []string `json:"serves,omitempty"`
-	// Unreplaced is true if this node reaches the cloud's API, but its own condition keeps it from taking over.
+	// Unreplaced is true if this node reaches the cloud's API, but its own condition or a deleted address keeps it from taking over.
 	Unreplaced bool `json:"unreplaced,omitempty"`
 	// MayServe is true if this owner cannot reach the cloud's API either, so that it would not notice a takeover.
 	MayServe bool `json:"may_serve,omitempty"`

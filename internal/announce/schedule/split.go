@@ -1,6 +1,9 @@
 package schedule
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 const (
 	// staleFor is how long after a move a provider's reads may still show the previous state.
@@ -68,6 +71,8 @@ type Observation struct {
 	Vacant bool
 	// Lost means that this node has used its claim, and that all of them have gone to the peer.
 	Lost bool
+	// Deleted is the provider's error if one of them no longer exists, or "".
+	Deleted string
 }
 
 // Observation returns the zero value unless the peer is missing.
@@ -76,7 +81,12 @@ func (s State) Observation() Observation {
 		return Observation{}
 	}
 	p, refused := s.poll, s.round.seen.err.Class.Lasting()
+	var deleted string
+	if err := s.round.seen.err; err.Deleted {
+		deleted = err.Text
+	}
 	return Observation{
+		Deleted:  deleted,
 		Here:     p.here,
 		Outdated: p.here && !p.reached && !refused,
 		Unseen:   p.unseen && p.reached,
@@ -91,5 +101,6 @@ func (o Observation) Merge(p Observation) Observation {
 	return Observation{
 		Here: o.Here || p.Here, MayAsk: o.MayAsk || p.MayAsk, Unseen: o.Unseen || p.Unseen,
 		Outdated: o.Outdated && p.Outdated, Vacant: o.Vacant && p.Vacant, Lost: o.Lost && p.Lost,
+		Deleted: cmp.Or(o.Deleted, p.Deleted),
 	}
 }

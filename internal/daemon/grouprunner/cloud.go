@@ -21,6 +21,7 @@ func (s *Set) RoleInCloud(group string) cloud.Role {
 		Empty: len(t.State().VirtualAddresses()) == 0, Owning: role.Owning, Fit: role.Fit,
 		Useless: s.Useless(group), WorseFor: s.worseFor(group),
 		Here: seen.Here, Outdated: seen.Outdated, Unseen: seen.Unseen, MayAsk: seen.MayAsk, Vacant: seen.Vacant, Lost: seen.Lost,
+		Deleted: seen.Deleted,
 	}
 }
 

@@ -80,7 +80,7 @@ func (s *Service) survivorFacts() survivorFacts {
 // alone describes a node whose peer does not respond.
 func (d *description) alone(t state.Tiebreak) {
 	d.Away = &api.AwayPeer{Name: d.peer, Stopped: d.status.Peer.Stopping && !d.sighting.Runs, Runs: d.sighting.Runs, Serves: d.sighting.Serves}
-	d.Away.Unreplaced = d.heldBack && !d.serving && !d.Away.Stopped
+	d.Away.Unreplaced = (d.heldBack && !d.Away.Stopped || d.deleted != "") && !d.serving
 	d.Away.MayServe = d.cutOff && !d.Away.Stopped
 	peer := d.peer + " does not respond"
 	start := d.startOrReplace()
@@ -99,6 +99,9 @@ func (d *description) alone(t state.Tiebreak) {
 	switch {
 	case len(d.Away.Serves) > 0 && !d.serving:
 		d.problem(start, "%s serves the addresses, but no connection to it works", d.peer)
+	case d.deleted != "" && !d.serving:
+		d.problem(fmt.Sprintf("create the address again on the machine of %s, which then takes over by itself", d.self),
+			"%s, and the provider has deleted an address: %s", peer, d.deleted)
 	case d.lost && !d.unfit:
 		d.problem(fmt.Sprintf("repair the connection between the nodes; only if %s is off, take them back with: systemctl restart raftvip", d.peer),
 			"%s, and the provider has moved the addresses away from %s", peer, d.self)

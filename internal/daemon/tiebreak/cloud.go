@@ -1,6 +1,7 @@
 package tiebreak
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -171,6 +172,8 @@ type cloudFacts struct {
 	cutOff bool
 	// unseen is schedule.Observation.Unseen for some group that this node owns.
 	unseen bool
+	// deleted is the provider's error for an address that no longer exists, or "".
+	deleted string
 }
 
 // cloudHindrance says why a fit node does not stand in.
@@ -184,6 +187,7 @@ func (s *Service) cloudHindrance() (why string, f cloudFacts) {
 		f.lost, f.heldBack = f.lost || role.Lost, f.heldBack || role.HeldBack(v)
 		f.cutOff = f.cutOff || role.Owning && role.Outdated
 		f.unseen = f.unseen || role.Owning && role.Unseen
+		f.deleted = cmp.Or(f.deleted, role.Deleted)
 		switch {
 		case role.Empty:
 		case role.Useless:

@@ -293,6 +293,106 @@ func TestNodeWithoutItsServiceLeavesTheAddressWithAStranger(t *testing.T) {
 	}
 }
 
+func TestRestartedNodeAsksOnlyWithASignOfItsService(t *testing.T) {
+	testutil.Long(t)
+	restartSlowly := func(m *daemontest.Machine) {
+		m.Units.AnswerAfter(20 * time.Second)
+		m.Stop()
+		m.Start()
+	}
+	for name, test := range map[string]func(cloudPair){
+		"a dead service leaves the address with its replacement": func(p cloudPair) {
+			p.a.Units.Set("haproxy", false)
+			time.Sleep(3 * time.Second)
+			p.Cloud.Assign(daemontest.VIP, stranger)
+			restartSlowly(p.a)
+			time.Sleep(time.Minute)
+			if moves, _ := p.Cloud.Counts(); moves > 0 {
+				p.t.Errorf("%v has taken the address", p.Cloud.Holder(daemontest.VIP))
+			}
+		},
+		"a running service does not wait for systemd": func(p cloudPair) {
+			p.Cloud.Assign(daemontest.VIP, p.b.Name)
+			restartSlowly(p.a)
+			p.ends(10*time.Second, p.a, 1)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCloud(t, daemontest.File(100), func(p cloudPair) {
+				p.track("haproxy")
+				p.b.PowerOff()
+				time.Sleep(5 * time.Second)
+				test(p)
+			})
+		})
+	}
+}
+
+func TestRepeatedDrainWaitsForTheProvider(t *testing.T) {
+	testutil.Long(t)
+	drain := func(p cloudPair) error {
+		_, err := daemontest.Call[api.Done](p.a, api.PathDrain, api.DrainRequest{Node: "n1", Drained: true})
+		return err
+	}
+	for name, fault := range map[string]func(cloudPair){
+		"a slow move": func(p cloudPair) { p.Cloud.SlowDown(50 * time.Second) },
+		"an API that fails for a while": func(p cloudPair) {
+			p.Cloud.Set(daemontest.CloudAborts)
+			time.AfterFunc(30*time.Second, func() { p.Cloud.Set(daemontest.CloudWorks) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCloud(t, daemontest.File(100), func(p cloudPair) {
+				fault(p)
+				for range 3 {
+					if err := drain(p); err != nil && !strings.Contains(api.HintOf(err), "to wait longer") {
+						p.t.Fatalf("drain returns %v, and hints %q", err, api.HintOf(err))
+					}
+				}
+				if err := drain(p); err != nil {
+					p.t.Fatalf("the fourth drain returns %v", err)
+				}
+				p.ends(0, p.b, 1)
+			})
+		})
+	}
+	t.Run("a refusal, which no wait ends", func(t *testing.T) {
+		inCloud(t, daemontest.File(100), func(p cloudPair) {
+			p.Cloud.Set(daemontest.CloudDenies)
+			for range 2 {
+				if err := drain(p); !strings.Contains(fmt.Sprint(err), "not authorized") || strings.Contains(api.HintOf(err), "to wait longer") {
+					p.t.Fatalf("drain returns %v, and hints %q", err, api.HintOf(err))
+				}
+				time.Sleep(10 * time.Second)
+			}
+			p.Cloud.Set(daemontest.CloudWorks)
+			time.Sleep(recovery)
+			if err := drain(p); err != nil {
+				p.t.Fatalf("after the repair, drain returns %v", err)
+			}
+			p.ends(0, p.b, 1)
+		})
+	})
+}
+
+func TestSurvivorNamesAnAddressThatWasDeletedWithItsPeer(t *testing.T) {
+	testutil.Long(t)
+	inCloud(t, daemontest.File(100), func(p cloudPair) {
+		p.a.PowerOff()
+		p.Cloud.Set(daemontest.CloudDeletes)
+		p.Cloud.Assign(daemontest.VIP, "")
+		for _, after := range []time.Duration{5 * time.Second, 10 * time.Minute} { // before and after a preflight
+			time.Sleep(after)
+			p.says(p.b, api.Outage, "no such address")
+			if first := p.b.Status().Problems[0]; warns(p.b, "must reach the provider") || !strings.Contains(first.Fix, "create the address again") {
+				p.t.Errorf("after %v, the status has %+v", after, p.b.Status().Problems)
+			}
+		}
+		p.Cloud.Assign(daemontest.VIP, p.b.Name)
+		p.ends(recovery, p.b, 0)
+	})
+}
+
 func TestUnassignedAddressIsAnOutageInStatusAndHistory(t *testing.T) {
 	inCloud(t, daemontest.File(100), func(p cloudPair) {
 		p.Cloud.Set(daemontest.CloudAborts)

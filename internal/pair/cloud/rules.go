@@ -18,6 +18,8 @@ type Role struct {
 	EndLost bool
 	// Here, Outdated, Unseen, MayAsk, Vacant and Lost are those of schedule.Observation.
 	Here, Outdated, Unseen, MayAsk, Vacant, Lost bool
+	// Deleted is that of schedule.Observation too.
+	Deleted string
 }
 
 // reportDelay is how much later than this node the peer may confirm and report the same failure of a check.

@@ -184,9 +184,10 @@ func (a *api) find(ctx context.Context, vnic string, ip netip.Addr) (private, er
 	if _, err := a.ask(ctx, attempt, http.MethodGet, "/privateIps?"+query.Encode(), "", nil, &all); err != nil {
 		return private{}, err
 	}
-	if len(all) == 0 { // Oracle deletes an address that is unassigned
+	if len(all) == 0 { // Oracle deletes an address that is unassigned, or whose instance is terminated
 		return private{}, &message.Error{Class: message.Config, Deleted: true, Text: fmt.Sprintf(
-			"%s: the subnet has no such address; create it with: oci network vnic assign-private-ip --vnic-id %s --ip-address %s", attempt, vnic, ip)}
+			"%s: the subnet has no such address; if it had a reserved public IP, assign that again after you create the address with: "+
+				"oci network vnic assign-private-ip --vnic-id %s --ip-address %s", attempt, vnic, ip)}
 	}
 	one := all[0]
 	if one.Primary {

@@ -75,4 +75,5 @@ func TestReportsADeletedAddress(t *testing.T) {
 		}
 	}
 	n.Refuses(message.Config, "--vnic-id a --ip-address 10.0.0.50", address)
+	n.Refuses(message.Config, "reserved public IP", address)
 }
