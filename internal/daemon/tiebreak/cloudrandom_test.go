@@ -3,6 +3,7 @@ package tiebreak_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"os"
 	"slices"
 	"strconv"
@@ -22,17 +23,33 @@ func TestCloudPairSettlesAfterRandomFaults(t *testing.T) {
 		seeds = testutil.Size(2, 1)
 	}
 	twoGroups := "raft {\n ownership separate\n}\n" + daemontest.File(100) + strings.NewReplacer("WEB", "API", "51", "52", ".100", ".101").Replace(daemontest.File(100))
+	var ran int
+	var excused []int
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inCloud(t, []string{daemontest.File(100), twoGroups, removesFirst}[seed%3], func(p cloudPair) {
 				dice := rand.New(rand.NewPCG(uint64(seed), 0))
+				ran++
 				for range 3 {
-					(&badDay{cloudPair: p, dice: dice}).live()
+					day := badDay{cloudPair: p, dice: dice}
+					if day.live(); day.excused {
+						excused = append(excused, seed)
+					}
 				}
 			})
 		})
 	}
+	excused = slices.Compact(excused)
+	t.Logf("%d seeds, %d of them with the excuse %s: %v", ran, len(excused), holderDiedInSplit, excused)
+	if most := (seeds + seedsPerExcuse - 1) / seedsPerExcuse; len(excused) > most {
+		t.Errorf("at most %d seeds may need that excuse", most)
+	}
 }
+
+// holderDiedInSplit is the only excuse, and docs/known-issues.md states its limit: a survivor never takes an address back
+// from a silent peer. The survivor's status must advise a restart, and that restart must end the outage.
+// One in seedsPerExcuse seeds may need it.
+const holderDiedInSplit, seedsPerExcuse = "holder-died-in-split", 10
 
 // A badDay is one round of random faults.
 type badDay struct {
@@ -44,6 +61,8 @@ type badDay struct {
 	split       bool
 	lostInSplit []*daemontest.Machine
 	apiFails    bool
+	// excused is set if the round has needed holderDiedInSplit.
+	excused bool
 }
 
 func (d *badDay) live() {
@@ -62,6 +81,13 @@ func (d *badDay) live() {
 		d.Cloud.Set(daemontest.CloudWorks)
 	}
 	time.Sleep(recovery)
+	if survivor := d.awaitsRestart(); survivor != nil {
+		d.excused = true
+		d.Say("excused as %s; restarting %v", holderDiedInSplit, survivor)
+		survivor.Stop()
+		survivor.Start()
+		time.Sleep(recovery)
+	}
 	d.Await(0, d.served)
 	time.Sleep(time.Minute - recovery)
 	d.rests(time.Minute)
@@ -92,24 +118,41 @@ func (d *badDay) canServe(m *daemontest.Machine) bool {
 	return m != nil && m.Running() && !slices.Contains(d.isolated, m)
 }
 
-// served returns an error if a node could serve an address that no such node has.
-func (d *badDay) served() error {
+// unserved returns a node that can serve, and the addresses that no such node has.
+func (d *badDay) unserved() (survivor *daemontest.Machine, addresses []netip.Addr) {
 	i := slices.IndexFunc(d.Machines, d.canServe)
 	if i < 0 {
-		return nil
+		return nil, nil
 	}
 	for _, g := range d.Machines[i].Status().Groups {
 		for _, a := range g.Addresses {
-			switch holder := d.Cloud.Holder(a.Prefix.Addr()); {
-			case d.canServe(holder):
-			case slices.Contains(d.lostInSplit, holder) && (warns(d.Machines[i], movedAway) || warns(d.Machines[i], stillListed)):
-				d.t.Log("excused: the node that took the address in a split has died, and the status names the remedy")
-			default:
-				return fmt.Errorf("%v goes to %v, and %v is %s: %s", a.Prefix, holder, d.Machines[i], g.State, g.Why)
+			if !d.canServe(d.Cloud.Holder(a.Prefix.Addr())) {
+				addresses = append(addresses, a.Prefix.Addr())
 			}
 		}
 	}
+	return d.Machines[i], addresses
+}
+
+// served returns an error if a node could serve an address that no such node has.
+func (d *badDay) served() error {
+	if survivor, addresses := d.unserved(); len(addresses) > 0 {
+		return fmt.Errorf("%v goes to %v, and %v says %q", addresses[0], d.Cloud.Holder(addresses[0]), survivor, survivor.Status().Warnings)
+	}
 	return nil
+}
+
+// awaitsRestart returns the survivor if holderDiedInSplit explains every unserved address, or nil.
+func (d *badDay) awaitsRestart() *daemontest.Machine {
+	survivor, addresses := d.unserved()
+	unexplained := func(a netip.Addr) bool { return !slices.Contains(d.lostInSplit, d.Cloud.Holder(a)) }
+	if len(addresses) == 0 || slices.ContainsFunc(addresses, unexplained) {
+		return nil
+	}
+	if advisesRestart := warns(survivor, movedAway) || warns(survivor, stillListed); !advisesRestart {
+		return nil
+	}
+	return survivor
 }
 
 func (d *badDay) failProvider() {
