@@ -16,9 +16,9 @@ import (
 // peerLink is a machine's second card, which leads to its peer. Clients and the API stay on daemontest.Link.
 const peerLink = "private0"
 
-func ownPrefix(m *daemontest.Machine) string { return m.IP.String() + "/24" }
+func ownPrefix(m *daemontest.Machine) string { return m.OwnIP().String() + "/24" }
 
-// moveToPeerLink puts the machine's advertised address on peerLink.
+// moveToPeerLink puts the machine's own address on peerLink.
 func moveToPeerLink(m *daemontest.Machine) {
 	m.Host().AddLink(peerLink)
 	m.Host().Configure(peerLink, ownPrefix(m))
@@ -29,6 +29,24 @@ func moveToPeerLink(m *daemontest.Machine) {
 
 func setCarrier(m *daemontest.Machine, running bool) {
 	m.Host().ChangeLink(peerLink, func(l *vip.Link) { l.Running = running })
+}
+
+func (p cloudPair) putBehindNAT(m *daemontest.Machine) {
+	m.Stop()
+	m.BehindNAT = true
+	m.Start()
+	p.AwaitHealthy(p.a, p.b)
+}
+
+func TestCloudStandbyBehindNATFindsItsEndByTheRoute(t *testing.T) {
+	testutil.Long(t)
+	inCloud(t, daemontest.File(100), func(p cloudPair) {
+		p.putBehindNAT(p.b)
+		moveToPeerLink(p.b)
+		p.a.CutFrom(p.b)
+		setCarrier(p.b, false)
+		p.ends(time.Minute, p.a, 0)
+	})
 }
 
 func TestCloudStandbyWithoutItsEndHoldsBack(t *testing.T) {
@@ -130,10 +148,7 @@ func TestCloudStandbyWithoutItsEndTakesOver(t *testing.T) {
 			failsWithTheOwner(p)
 		},
 		"behind NAT": func(p cloudPair) {
-			p.b.Stop()
-			p.b.BehindNAT = true
-			p.b.Start()
-			p.AwaitHealthy(p.a, p.b)
+			p.putBehindNAT(p.b)
 			p.a.PowerOff()
 			p.ends(8*time.Second, p.b, 1)
 		},

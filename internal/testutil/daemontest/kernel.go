@@ -43,7 +43,7 @@ func newKernel(p *process) *kernel {
 		p.w.Wiring.Boot(p.Machine, k.Host)
 	} else {
 		k.ChangeLink(Link, func(l *vip.Link) { l.MAC = p.MAC })
-		k.Configure(Link, p.ownIP().String()+"/24")
+		k.Configure(Link, p.OwnIP().String()+"/24")
 	}
 	if p.w.Loopbacks {
 		k.AddLink(placement.Loopback)
@@ -66,8 +66,8 @@ func (p *process) isCard(index int) (bool, error) {
 	return slices.ContainsFunc(links, func(l vip.Link) bool { return l.Index == index && !slices.Contains(p.Tunnels, l.Name) }), err
 }
 
-// ownIP returns the address that Link has at boot.
-func (m *Machine) ownIP() netip.Addr {
+// OwnIP returns the address that Link has at boot.
+func (m *Machine) OwnIP() netip.Addr {
 	if m.BehindNAT {
 		return netip.AddrFrom4([4]byte{192, 0, 2, 200 + m.MAC[5]})
 	}

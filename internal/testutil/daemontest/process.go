@@ -72,7 +72,7 @@ func (p *process) run(ctx context.Context) error {
 	queue := logqueue.New(p)
 	defer queue.Start(func(dropped int) { p.w.Say("%s dropped %d log lines", p.Name, dropped) })(time.Millisecond)
 	env := daemon.Env{
-		Log: slog.New(slog.NewTextHandler(queue, nil)).With("on", p.Name), Machine: p, Network: p, Addresses: p.w.Net.Endpoint(p.IP),
+		Log: slog.New(slog.NewTextHandler(queue, nil)).With("on", p.Name), Machine: p, Network: p, Addresses: ownRoutes{p.w.Net.Endpoint(p.IP), p.OwnIP()},
 		Inspector: inspector{p}, Service: service{p}, Units: &p.Units, Sockets: &p.Units, Knocks: knocks{p.Machine},
 		Files:   &config.Options{HostName: p.Name, FS: syntax.Rooted(&p.files)},
 		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: p.frames(), Register: registerClient{p}, IsCard: p.isCard},
@@ -90,6 +90,14 @@ func (p *process) run(ctx context.Context) error {
 		}
 	}
 }
+
+// ownRoutes is an Endpoint whose packets leave from source, which NAT may translate.
+type ownRoutes struct {
+	Endpoint
+	source netip.Addr
+}
+
+func (r ownRoutes) SourceTowards(string) (netip.Addr, bool) { return r.source, true }
 
 // Write receives the daemon's log.
 func (p *process) Write(lines []byte) (int, error) {
