@@ -32,7 +32,8 @@ The archive holds the status, history, replicated state, metrics, the addresses 
 deadlines in the guard's maps, doctor's findings, the effective configuration without
 passwords or the arguments of commands, the service's log, the daemon's goroutine
 stacks, and the machine's interfaces, addresses, neighbours, routes, rules and packet
-filters. An item that cannot be collected holds the error instead.
+filters, without the elements of named sets. An item that cannot be collected holds the
+error instead.
 
 The archive contains addresses and names of your network, and what your checks and
 hooks have printed. Review it before you share it.`,
@@ -114,13 +115,18 @@ func (g *globals) evidence(cmd *cobra.Command) []piece {
 		ran("ip", "route", "show", "table", "all"),
 		ran("ip", "rule"),
 		ran("ip", "-6", "rule"),
-		ran("nft", "list", "ruleset"),
+		// A block list would take seconds to list, so the elements of named sets are left out.
+		{"nft-list-ruleset.txt", ran("nft", "--terse", "list", "ruleset").read},
 		ran("sysctl", "net.ipv4.conf", "net.ipv6.conf"),
 	}
 }
 
 // urlQuery matches a URL with a query, which may hold a key. JSON writes its "&" as \u0026.
 var urlQuery = regexp.MustCompile(`(https?://[^\s"?]*\?)(?:[^\s"\\]|\\u)+`)
+
+// sudoDetails matches what sudo logs of a check or a hook from its variables on, or after the name of its program.
+// sudo continues a long command on further lines.
+var sudoDetails = regexp.MustCompile(`(sudo(?:-rs)?(?:\[\d+\])?: .*?(?:ENV=|COMMAND=\S+ |\(command continued\) )).*`)
 
 // writeBundle writes the pieces as files of one directory. One that cannot be had has the
 // reason in its place.
@@ -133,6 +139,7 @@ func writeBundle(w io.Writer, dir string, pieces []piece) error {
 			body = fmt.Appendf(body, "\nerror: %v\n", err)
 		}
 		body = urlQuery.ReplaceAll(body, []byte("${1}[omitted]"))
+		body = sudoDetails.ReplaceAll(body, []byte("${1}[omitted]"))
 		h := &tar.Header{Name: dir + "/" + p.name, Mode: 0o600, Size: int64(len(body)), ModTime: time.Now()}
 		if err = out.WriteHeader(h); err == nil {
 			_, err = out.Write(body)

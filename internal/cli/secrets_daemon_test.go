@@ -64,6 +64,22 @@ func (o operator) bundle(m *dt.Machine, text string) string {
 	return string(content)
 }
 
+func TestBundleOmitsWhatSudoLogsOfAHook(t *testing.T) {
+	const journal = `lb1 sudo[812]:     root : PWD=/ ; USER=redis ; COMMAND=/usr/bin/redis-cli -a HUSH replicaof no one
+lb1 sudo[813]:     root : PWD=/ ; USER=postgres ; ENV=PGPASSWORD=HUSH ; COMMAND=/usr/bin/psql
+lb1 sudo[813]:     root : (command continued) --password HUSH COMMAND=x y
+lb1 sudo[814]:     root : PWD=/ ; USER=root ; COMMAND=/usr/bin/true
+lb1 raftvip[7]: another line`
+	programs := t.TempDir()
+	testutil.WriteFile(t, filepath.Join(programs, "journalctl"), "#!/bin/sh\necho '"+journal+"'\n", 0o700)
+	t.Setenv("PATH", programs)
+	operate(t, func(o operator) {
+		bundle := o.bundle(o.Start(dt.File(100))[0], dt.File(100))
+		o.must(containsAll(bundle, "COMMAND=/usr/bin/redis-cli [omitted]\n", "USER=postgres ; ENV=[omitted]\n", "COMMAND=/usr/bin/true\nlb1 raftvip[7]: another line"))
+		o.lacks(bundle, "HUSH")
+	})
+}
+
 func TestNoViewHasASecret(t *testing.T) {
 	t.Setenv("PATH", t.TempDir()) // the bundle must not collect this machine's journal
 	operate(t, func(o operator) {
