@@ -230,7 +230,7 @@ func commandsOn(g *globals) *cobra.Command {
 	addGroup(root, "Maintain", drainCommand(g), undrainCommand(g), transferCommand(g), drillCommand(g), reloadCommand(g), nodeCommand(g), leaveCommand(g), secretCommand(g))
 	addGroup(root, "Recover", backupCommand(g), recoverCommand(g), cleanupCommand(g), resetCommand(g))
 	addGroup(root, "Work with files", checkConfigCommand(g), configCommand(g), importCommand(g))
-	addGroup(root, "Run", runCommand(g), witnessCommand(g), runWhileOwnerCommand(g), checkURLCommand(), manualCommand(), serveScriptsCommand())
+	addGroup(root, "Run", runCommand(g), witnessCommand(g), runWhileOwnerCommand(g), checkURLCommand(), manualCommand(), serveScriptsCommand(), examineHostCommand())
 	addExamples(root)
 	wrapArgs(root)
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)

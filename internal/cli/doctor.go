@@ -187,3 +187,11 @@ func printReport(w io.Writer, r doctor.Report, asJSON, all bool) error {
 	fmt.Fprintln(w, r.Verdict)
 	return nil
 }
+
+// examineHostCommand is what a daemon starts for its part in doctor.
+func examineHostCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: doctor.ChildCommand, Short: "Examine this machine on behalf of a daemon", Args: cobra.NoArgs, Hidden: true,
+		RunE: func(cmd *cobra.Command, _ []string) error { return doctor.RunChild(cmd.InOrStdin(), cmd.OutOrStdout()) },
+	}
+}

@@ -88,12 +88,32 @@ func TestFirewallsThatAllOpenOnlyTheVirtualAddressAreNoWarning(t *testing.T) {
 	})
 }
 
-func TestServiceOnTheNodesOwnAddressIsAWarning(t *testing.T) {
+func TestServiceOnTheNodesOwnAddressIsAFindingOfDoctorAlone(t *testing.T) {
 	operate(t, func(o operator) {
-		n1, _ := o.startWebPair(func(n1, _ *dt.Machine) { n1.Units.Bind("haproxy", n1.IP) })
-		o.awaitWarning("haproxy on n1 listens on 192.0.2.1:80, but not on a virtual address")
-		n1.ForwardsPorts.Store(true)
+		const text = "haproxy on n1 listens on 192.0.2.1:80, but not on a virtual address"
+		n1, n2 := o.startWebPair(func(n1, _ *dt.Machine) { n1.Units.Bind("haproxy", n1.IP) })
 		o.quietAfter(40 * time.Second)
+		for _, m := range o.running() {
+			o.run(m, "doctor", text, "if clients use this port")
+			o.run(m, "doctor --json", text, `"service-misbound"`)
+		}
+		n1.ForwardsPorts.Store(true)
+		o.lacks(o.run(n2, "doctor"), text)
+		n1.ForwardsPorts.Store(false)
+		o.run(n1, "set --knock off")
+		time.Sleep(5 * time.Second)
+		o.lacks(o.run(n2, "doctor"), text)
+	})
+}
+
+func TestNodeThatIsSlowToExamineIsNotSilent(t *testing.T) {
+	operate(t, func(o operator) {
+		o.startWebPair(func(n1, _ *dt.Machine) { n1.SlowTables.Store(true) })
+		o.quietAfter(10 * time.Second)
+		for _, m := range o.running() {
+			out := o.run(m, "doctor --json", "responds, but has not examined itself", "n1 was not examined")
+			o.lacks(out, `"silent"`, "did not respond")
+		}
 	})
 }
 

@@ -11,10 +11,10 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/clientpath"
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/node/settings"
-	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
 	"github.com/raftvip/raftvip/internal/sys/tcpport"
 )
@@ -94,7 +94,9 @@ func (f *followFlags) trySockets(file *config.Config, node string, instances []s
 	for i, u := range f.units {
 		ports = append(ports, u.PortsIn(listeners, f.services[i])...)
 	}
-	if p, found := clientpath.Misbound(server.Linux{}, ports, file.Under(f.settings), &state.State{Instances: instances}); found {
+	s := &state.State{Instances: instances}
+	p, found := clientpath.OffVirtual(ports, file.Under(f.settings), s)
+	if found && !doctor.MayServe(s.VirtualAddresses(), clientpath.ClientPorts(p)) {
 		text, fix := clientpath.DescribeMisbound(p, node)
 		return []string{text + "; " + fix}
 	}

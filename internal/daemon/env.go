@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
 	"github.com/raftvip/raftvip/internal/dataplane"
+	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/configfile"
@@ -70,7 +71,7 @@ type Network interface {
 // Linux returns the Env of this machine.
 func Linux(log *slog.Logger) Env {
 	return Env{
-		Log: log, Machine: linux{machine.NewPoller()}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{},
+		Log: log, Machine: linux{machine.NewPoller()}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{Child: doctor.NewChild()},
 		Service: systemd.Socket{}, Units: service.Systemd{}, Sockets: &tcpport.Diag{}, Knocks: knock.Linux{},
 		ShuttingDown: systemctl.ShuttingDown,
 	}

@@ -24,7 +24,7 @@ func (d *Daemon) openServices() {
 	d.knocker = knock.New(d.env.Knocks, d.knockView, &d.inputs, d.log)
 	d.runners.ClusterChanged.Subscribe(d.knocker)
 	d.clientPath = &clientpath.Watcher{Config: clientpath.Config{
-		Host: d.env.Inspector, Cluster: d.node, File: d.file, Sockets: d.services.Listening, Unadvertised: d.member.Address.Unadvertised, Log: d.log,
+		Host: d.env.Inspector, Cluster: d.node, Unadvertised: d.member.Address.Unadvertised, Log: d.log,
 	}}
 }
 

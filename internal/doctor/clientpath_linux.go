@@ -1,36 +1,35 @@
 package doctor
 
 import (
-	"errors"
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/tcpport"
 )
 
 // maxForwardTests limits the addresses that are followed through the rules.
 const maxForwardTests = 16
 
-// HasDefaultRoute looks up a reserved address (RFC 7600, RFC 5180), because a router's table is too large to list.
-func HasDefaultRoute(six bool) (bool, error) {
-	remote := "192.0.0.8"
-	if six {
-		remote = "2001:2::1"
+// MayServe reports whether a listener or a NAT rule may take a client's TCP connection to one of the addresses
+// and ports. It is also true if they cannot be read.
+func MayServe(to []netip.Addr, ports []uint16) (may bool) {
+	listeners, err := listListeners()
+	if err == nil {
+		err = withRules(time.Time{}, func(rules ruleset) { may = mayServe(rules, listeners, to, ports) })
 	}
-	_, err := netlink.RouteGet(netip.MustParseAddr(remote).AsSlice())
-	if errors.Is(err, unix.ENETUNREACH) || errors.Is(err, unix.EHOSTUNREACH) {
-		return false, nil
-	}
-	return err == nil, err
+	return may || err != nil
 }
 
-// MayForward reports whether a NAT rule may change the destination of a client's TCP connection to one of
-// the addresses and ports. It is also true if the rules cannot be read.
-func MayForward(to []netip.Addr, ports []uint16) bool {
-	rules, err := readRules()
-	if err != nil || slices.ContainsFunc(legacyTables(), func(table string) bool { return strings.HasSuffix(table, " nat") }) {
+func mayServe(rules ruleset, listeners []tcpport.Listener, to []netip.Addr, ports []uint16) bool {
+	takesClients := func(l tcpport.Listener) bool {
+		return slices.Contains(ports, l.Addr.Port()) && slices.ContainsFunc(to, l.Accepts)
+	}
+	isNAT := func(table string) bool { return strings.HasSuffix(table, " nat") }
+	if slices.ContainsFunc(listeners, takesClients) || slices.ContainsFunc(legacyTables(), isNAT) {
 		return true
 	}
 	for _, ip := range to[:min(len(to), maxForwardTests)] {

@@ -18,7 +18,9 @@ type Member struct {
 	// Error is why the member could not be asked at all; then the rest is empty.
 	Error string
 	Cause dialerr.Cause // of Error
-	Facts Facts
+	// FactsError is why a member that responds has not examined itself; then the rest is empty too.
+	FactsError string
+	Facts      Facts
 	// Clock is the member's clock against that of the node that asks.
 	Clock ClockReading
 	// Dials are the connections that it tried, DialError is why it tried none.
@@ -93,6 +95,10 @@ func Examine(self string, members []Member) Report {
 			continue
 		}
 		r.Members = append(r.Members, m.Name)
+		if m.FactsError != "" {
+			e.unexamined = append(e.unexamined, m)
+			continue
+		}
 		e.members = append(e.members, numbered{m, i})
 	}
 	e.silence(r.Node)
@@ -120,9 +126,9 @@ type numbered struct {
 
 // An examination gathers findings about all members that answered.
 type examination struct {
-	members  []numbered
-	silent   []Member
-	findings []Finding
+	members            []numbered
+	silent, unexamined []Member
+	findings           []Finding
 }
 
 func (e *examination) add(f Finding) { e.findings = append(e.findings, f) }
@@ -145,6 +151,10 @@ func (e *examination) silence(asker string) {
 	for _, m := range e.silent {
 		e.add(Finding{Check: CheckMember, Node: m.Name, Peer: asker, Result: Fail, Seen: "did not respond: " + m.Error,
 			Do: m.Cause.Advice(m.Address)})
+	}
+	for _, m := range e.unexamined {
+		e.add(Finding{Check: CheckMember, Node: m.Name, Result: Warn, Seen: "responds, but has not examined itself: " + m.FactsError,
+			Do: "check the load of that node, and run raftvip doctor again"})
 	}
 	for _, m := range e.members {
 		switch {
@@ -193,7 +203,7 @@ func (e *examination) tcp() {
 		judge(from, to.Member)
 	}
 	for _, from := range e.members {
-		for _, to := range e.silent {
+		for _, to := range slices.Concat(e.silent, e.unexamined) {
 			judge(from, to)
 		}
 	}

@@ -44,6 +44,10 @@ type Facts struct {
 	OnLoopback bool `json:"on_loopback,omitempty"`
 	// Services listen on a virtual address alone, not on all addresses.
 	Services []netip.AddrPort `json:"services,omitempty"`
+	// ServedOtherwise means that a listener or a NAT rule may take clients at a virtual address and one of Subject.ClientPorts.
+	ServedOtherwise bool `json:"served_otherwise,omitempty"`
+	// Misbound is set if a tracked service seems to listen on no virtual address.
+	Misbound Problem `json:"misbound,omitzero"`
 	// Lacking are the capabilities that raftvip uses and the process does not have.
 	Lacking []string `json:"lacking,omitempty"`
 	Guard   *Guard   `json:"guard,omitempty"`
@@ -150,7 +154,8 @@ type Problem struct {
 	Interface string `json:"interface,omitempty"`
 	// Serious: clients notice, or the address answers in two places.
 	Serious bool `json:"serious,omitempty"`
-	// Seen and Do are as in a Finding.
+	// Code, Seen and Do are as in a Finding.
+	Code string `json:"code,omitempty"`
 	Seen string `json:"seen"`
 	Do   string `json:"do,omitempty"`
 }
@@ -199,6 +204,7 @@ const (
 func (f Facts) Validate() error {
 	t := texts{}
 	t.add(f.Name, f.Address, f.ClockSource, string(f.Sync), f.DataDir, f.FsyncError, f.FilterError)
+	t.add(f.Misbound.Code, f.Misbound.Seen, f.Misbound.Do)
 	t.add(f.Missing...)
 	t.add(f.Lacking...)
 	t.add(f.LegacyTables...)

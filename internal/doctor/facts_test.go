@@ -132,24 +132,3 @@ func TestChooseInterfacesToCheck(t *testing.T) {
 		t.Errorf("%q", missing)
 	}
 }
-
-func TestParseListening(t *testing.T) {
-	// As a little-endian machine shows it.
-	const text = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
-   0: 0A00000A:0050 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 1 1 0 100 0 0 10 0
-   1: 0100007F:1CBB 0100007F:9C40 01 00000000:00000000 00:00000000 00000000     0        0 2 1 0 20 4 30 10 -1
-   2: 0000000000000000FFFF00000B00000A:01BB 00000000000000000000000000000000:0000 0A 0 0 0 0 0
-   3: B80D01200000000000000000CDAB0000:01BB 00000000000000000000000000000000:0000 0A 0 0 0 0 0
-   4: nonsense:0050 00000000:0000 0A
-   5: 0A:0050 00000000:0000 0A
-`
-	want := "[10.0.0.10:80 10.0.0.11:443 [2001:db8::abcd]:443]"
-	got := parseListening(text)
-	var texts []string
-	for _, a := range got {
-		texts = append(texts, a.String())
-	}
-	if s := "[" + strings.Join(texts, " ") + "]"; s != want {
-		t.Errorf("%s, want %s", s, want)
-	}
-}

@@ -62,6 +62,8 @@ type Finding struct {
 	// Interface is that of Node, or "".
 	Interface string `json:"interface,omitempty"`
 	Result    Result `json:"result"`
+	// Code is the problem's code, as in a status, or "" if the finding has none.
+	Code string `json:"code,omitempty"`
 	// Seen says in words what was seen, Do what to do about it, or is "".
 	Seen string `json:"seen"`
 	Do   string `json:"do,omitempty"`

@@ -23,9 +23,7 @@ type ruleset []*ruleChain
 type ruleChain struct {
 	*nftables.Chain
 	rules []*nftables.Rule
-	sets  map[string][]nftables.SetElement // of its table; only sets with plain keys
-	// intervals are the sets whose elements are the ends of ranges.
-	intervals map[string]bool
+	sets  *setReader
 }
 
 func (c *ruleChain) where() string {
@@ -441,39 +439,16 @@ func (c *ruleChain) lookup(v []byte, e *expr.Lookup) (match, *expr.Verdict) {
 	if e.IsDestRegSet && e.DestRegister == unix.NFT_REG_VERDICT {
 		verdict = &expr.Verdict{Kind: expr.VerdictQueue}
 	}
-	elements, readable := c.sets[e.SetName]
-	if v == nil || !readable || e.IsDestRegSet && verdict == nil {
+	if v == nil || e.IsDestRegSet && verdict == nil {
 		return maybe, verdict
 	}
-	if found := find(elements, v, c.intervals[e.SetName]) != nil; found == e.Invert {
+	switch found := c.sets.has(c.Table, e.SetName, v); {
+	case found == maybe:
+		return maybe, verdict
+	case (found == yes) == e.Invert:
 		return no, nil
 	}
 	return yes, verdict
-}
-
-// find returns the element that has a key, or nil.
-func find(elements []nftables.SetElement, v []byte, interval bool) *nftables.SetElement {
-	if !interval {
-		for i := range elements {
-			if bytes.HasPrefix(elements[i].Key, v) {
-				return &elements[i]
-			}
-		}
-		return nil
-	}
-	// The greatest key that is not above v is the start of a range, or the end of one.
-	sorted := slices.Clone(elements)
-	slices.SortStableFunc(sorted, func(a, b nftables.SetElement) int { return bytes.Compare(a.Key, b.Key) })
-	var last *nftables.SetElement
-	for i := range sorted {
-		if bytes.Compare(sorted[i].Key, v) <= 0 && (last == nil || !bytes.Equal(last.Key, sorted[i].Key) || !sorted[i].IntervalEnd) {
-			last = &sorted[i]
-		}
-	}
-	if last == nil || last.IntervalEnd {
-		return nil
-	}
-	return last
 }
 
 // judge asks the rules about packets and returns those that they drop, each packet

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
@@ -52,6 +53,12 @@ func TestFirewall(t *testing.T) {
 		{"port in a range", in("drop", "tcp dport 7000-8000 accept; tcp dport { 1-100, 200-300 } accept;"), vrrpIn + "," + groupIn + "," + group6In, "", policy},
 		{"port in a range of a set", in("drop", "tcp dport { 1-100, 7355-7360 } accept; ip protocol vrrp accept; ip6 nexthdr 112 accept;"), "", "", ""},
 		{"port beside the ranges of a set", in("accept", "tcp dport { 1-100, 7356-7360 } drop;"), "", "", ""},
+		{"port between adjacent ranges", in("accept", "tcp dport { 1-7354, 7356-7360 } drop;"), "", "", ""},
+		{"port at the end of a range", in("accept", "tcp dport { 7000-7355, 7357 } drop;"), tcpIn, "", "rule 1"},
+		{"port in an open range", in("accept", "tcp dport { 22, 1024-65535 } drop;"), tcpIn, "", "rule 1"},
+		{"port outside a set", in("accept", "tcp dport != { 22, 80 } drop;"), tcpIn, "", "rule 1"},
+		{"interface in a set", in("drop", `iifname { "lo", "eth0" } accept;`), "", "", ""},
+		{"concatenated key", in("accept", "tcp dport . ip saddr { 7355 . 10.99.0.12 } drop;"), "", tcpIn, "rule 1"},
 		{"subnet", in("drop", "ip saddr 10.99.0.0/24 accept;"), group6In, groupIn, policy},
 		{"other subnet", in("drop", "ip saddr 10.98.0.0/24 accept; tcp dport 7355 accept;"), vrrpIn + "," + group6In, groupIn, policy},
 		{"peer refused", in("accept", "ip saddr 10.99.0.12 reject;"), tcpIn + "," + vrrpIn, groupIn, "table inet f, chain in, rule 1"},
@@ -88,9 +95,7 @@ func TestFirewall(t *testing.T) {
 		}
 		var got []Filter
 		if err := h.Do(func() error {
-			rules, err := readRules()
-			got = rules.judge(questions(interfaces, local, peers), savedRules{})
-			return err
+			return withRules(time.Time{}, func(rules ruleset) { got = rules.judge(questions(interfaces, local, peers), savedRules{}) })
 		}); err != nil {
 			t.Errorf("%s: %v", c.name, err)
 			continue

@@ -1,8 +1,7 @@
 package doctor
 
 import (
-	"encoding/binary"
-	"encoding/hex"
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -19,13 +18,32 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
 	"github.com/raftvip/raftvip/internal/sys/tcpconn"
+	"github.com/raftvip/raftvip/internal/sys/tcpport"
 )
 
 // Gather checks this node. What cannot be checked is noted in the facts; the error
 // is that the interfaces cannot be listed, without which nothing has a meaning.
 func Gather(s Subject) (Facts, error) {
+	f, err := gatherTables(s)
+	if err == nil {
+		f.testDisk(s)
+	}
+	return f, err
+}
+
+func (f *Facts) testDisk(s Subject) {
+	var err error
+	f.Fsync, err = fsyncTime(s.DataDir)
+	if f.NoDataDir = s.Fresh && errors.Is(err, os.ErrNotExist); err != nil && !f.NoDataDir {
+		f.FsyncError = display.Clean(err.Error())
+	}
+}
+
+// gatherTables is Gather without the disk. Its work grows with the host's interfaces, listeners and rules.
+func gatherTables(s Subject) (Facts, error) {
 	all, err := listInterfaces(s)
 	if err != nil {
 		return Facts{}, err
@@ -37,23 +55,27 @@ func Gather(s Subject) (Facts, error) {
 	}
 	f.Interfaces, f.Others, f.Missing = s.choose(all)
 	markShapers(f.Interfaces)
-	f.Services = services(s)
+	readSettings(f.Interfaces)
+	listeners, listenersErr := listListeners()
+	f.Services = services(s, listeners)
 	if systemctl.Booted() { // a container does not see the files of its host
 		f.Unsaved = f.unsavedBinding(os.DirFS("/"))
 	}
-	f.Fsync, err = fsyncTime(s.DataDir)
-	if f.NoDataDir = s.Fresh && errors.Is(err, os.ErrNotExist); err != nil && !f.NoDataDir {
-		f.FsyncError = display.Clean(err.Error())
-	}
-	rules, err := readRules()
+	var filters []Filter
+	var conflicts []Problem
+	var served bool
+	err = withRules(s.deadline, func(rules ruleset) {
+		filters, conflicts = rules.judge(questions(f.Interfaces, s.Local, s.Peers), s.saved), rules.natConflicts(s, all)
+		served = mayServe(rules, listeners, s.virtualAddresses(), s.ClientPorts)
+	})
+	f.ServedOtherwise = len(s.ClientPorts) > 0 && (served || err != nil || listenersErr != nil)
 	switch {
 	case errors.Is(err, unix.EPERM):
 		f.FilterError = "not permitted (CAP_NET_ADMIN)"
 	case err != nil:
 		f.FilterError = display.Clean(err.Error())
 	default:
-		f.Filters = rules.judge(questions(f.Interfaces, s.Local, s.Peers), s.saved)
-		f.RuleConflicts = append(rules.natConflicts(s, all), savedGuards(rulesetFiles)...)
+		f.Filters, f.RuleConflicts = filters, append(conflicts, savedGuards(rulesetFiles)...)
 	}
 	f.NoSocketDestroy = !s.Witness && !tcpconn.CanAbort()
 	f.LegacyTables = legacyTables()
@@ -78,41 +100,50 @@ func Interfaces(s Subject) ([]Interface, error) {
 		return nil, err
 	}
 	chosen, _, _ := s.choose(all)
+	readSettings(chosen)
 	return chosen, nil
 }
 
-// listInterfaces lists all interfaces without the virtual addresses on them.
+// listInterfaces lists all interfaces without the virtual addresses on them, and without their settings.
 func listInterfaces(s Subject) ([]Interface, error) {
 	links, err := net.Interfaces()
 	if err != nil {
 		return nil, fmt.Errorf("list interfaces: %w", err)
 	}
+	// One dump serves all interfaces. net.Interface.Addrs would repeat it for each.
+	addrs, err := nldump.Retry(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	if err != nil && !nldump.Interrupted(err) {
+		return nil, fmt.Errorf("list addresses: %w", err)
+	}
+	own := make(map[int][]netip.Prefix)
+	for _, a := range addrs {
+		ip, _ := netip.AddrFromSlice(a.IP)
+		ones, _ := cmp.Or(a.Peer, a.IPNet).Mask.Size()
+		if ip = ip.Unmap(); ip.IsValid() && !s.isVIP(ip) && len(own[a.LinkIndex]) < maxAddresses {
+			own[a.LinkIndex] = append(own[a.LinkIndex], netip.PrefixFrom(ip, ones))
+		}
+	}
 	var out []Interface
 	for _, l := range links {
-		addrs, err := l.Addrs()
-		if err != nil || CheckInterfaceName(l.Name) != nil {
-			continue // it has just gone, or cannot be shown
+		if CheckInterfaceName(l.Name) != nil {
+			continue // it cannot be shown
 		}
-		i := Interface{
-			Name: l.Name, Index: l.Index, MTU: l.MTU, Wireless: isWireless(l.Name),
+		out = append(out, Interface{
+			Name: l.Name, Index: l.Index, MTU: l.MTU, Addresses: own[l.Index],
 			Up: l.Flags&net.FlagUp != 0, Running: l.Flags&net.FlagRunning != 0, Multicast: l.Flags&net.FlagMulticast != 0,
-			RPFilter: effective("rp_filter", l.Name), ARPIgnore: effective("arp_ignore", l.Name), ARPAnnounce: effective("arp_announce", l.Name),
-			ARPFilter: effective("arp_filter", l.Name), AcceptLocal: effective("accept_local", l.Name),
-		}
-		for _, a := range addrs {
-			n, ok := a.(*net.IPNet)
-			if !ok {
-				continue
-			}
-			ip, _ := netip.AddrFromSlice(n.IP)
-			ones, _ := n.Mask.Size()
-			if ip = ip.Unmap(); ip.IsValid() && !s.isVIP(ip) && len(i.Addresses) < maxAddresses {
-				i.Addresses = append(i.Addresses, netip.PrefixFrom(ip, ones))
-			}
-		}
-		out = append(out, i)
+		})
 	}
 	return out, nil
+}
+
+// readSettings adds what /proc and /sys say of the interfaces.
+func readSettings(all []Interface) {
+	for n := range all {
+		i := &all[n]
+		i.Wireless = isWireless(i.Name)
+		i.RPFilter, i.AcceptLocal = effective("rp_filter", i.Name), effective("accept_local", i.Name)
+		i.ARPIgnore, i.ARPAnnounce, i.ARPFilter = effective("arp_ignore", i.Name), effective("arp_announce", i.Name), effective("arp_filter", i.Name)
+	}
 }
 
 func isWireless(name string) bool {
@@ -184,36 +215,20 @@ func synchronized() Sync {
 	return SyncYes
 }
 
+func listListeners() ([]tcpport.Listener, error) {
+	var sockets tcpport.Diag
+	defer sockets.Close()
+	return sockets.Listeners()
+}
+
 // services returns who listens on a virtual address alone.
-func services(s Subject) []netip.AddrPort {
-	var out []netip.AddrPort
-	for _, file := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		b, err := os.ReadFile(file)
-		if err != nil {
-			continue
-		}
-		for _, a := range parseListening(string(b)) {
-			if s.isVIP(a.Addr()) && !slices.Contains(out, a) && len(out) < maxTexts/2 {
-				out = append(out, a)
-			}
+func services(s Subject, listeners []tcpport.Listener) (out []netip.AddrPort) {
+	for _, l := range listeners {
+		if s.isVIP(l.Addr.Addr()) && !slices.Contains(out, l.Addr) && len(out) < maxTexts/2 {
+			out = append(out, l.Addr)
 		}
 	}
 	return out
-}
-
-// parseProcAddress reads an address of /proc/net/tcp, such as 0100007F:1CBB.
-func parseProcAddress(text string) (netip.AddrPort, bool) {
-	host, port, ok := strings.Cut(text, ":")
-	b, err := hex.DecodeString(host)
-	n, err2 := strconv.ParseUint(port, 16, 16)
-	if !ok || err != nil || err2 != nil || len(b) != 4 && len(b) != 16 {
-		return netip.AddrPort{}, false
-	}
-	for i := 0; i < len(b); i += 4 {
-		binary.NativeEndian.PutUint32(b[i:], binary.BigEndian.Uint32(b[i:]))
-	}
-	ip, _ := netip.AddrFromSlice(b)
-	return netip.AddrPortFrom(ip.Unmap(), uint16(n)), true
 }
 
 const (

@@ -16,6 +16,7 @@ func judgeNode(f Facts) []Finding {
 	n := notes{node: f.Name}
 	n.interfaces(f)
 	n.addresses(f)
+	n.service(f)
 	n.sysctls(f)
 	n.firewall(f)
 	n.guard(f)
@@ -37,6 +38,12 @@ type notes struct {
 
 func (n *notes) add(check Check, iface string, result Result, do, format string, args ...any) {
 	n.all = append(n.all, Finding{Check: check, Node: n.node, Interface: iface, Result: result, Seen: fmt.Sprintf(format, args...), Do: do})
+}
+
+func (n *notes) service(f Facts) {
+	if p := f.Misbound; p.Seen != "" {
+		n.all = append(n.all, Finding{Check: CheckService, Node: n.node, Result: Warn, Code: p.Code, Seen: p.Seen, Do: p.Do})
+	}
 }
 
 func (n *notes) interfaces(f Facts) {
@@ -184,6 +191,8 @@ func (n *notes) firewall(f Facts) {
 	switch {
 	case f.FilterError != "" && f.Witness:
 		n.add(CheckFirewall, "", OK, "", "the nftables rules of this witness were not checked: %s", f.FilterError)
+	case f.FilterError == errSlowRules.Error():
+		n.add(CheckFirewall, "", Warn, "the network probes show which packets pass", "the nftables rules were not read in time: %s", f.FilterError)
 	case f.FilterError != "":
 		n.add(CheckFirewall, "", Warn, "run as root; the network probes show which packets pass", "the nftables rules cannot be read: %s", f.FilterError)
 	case dropped == 0:

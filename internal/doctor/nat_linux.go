@@ -11,13 +11,13 @@ import (
 
 // NATConflicts returns this machine's NAT rules that break the traffic between the daemons, each with
 // its cure. It uses the subject's Local, Peers and VIPs.
-func NATConflicts(s Subject) ([]Problem, error) {
+func NATConflicts(s Subject) (found []Problem, _ error) {
 	interfaces, err := listInterfaces(s)
 	if err != nil {
 		return nil, err
 	}
-	rules, err := readRules()
-	return rules.natConflicts(s, interfaces), err
+	err = withRules(s.deadline, func(rules ruleset) { found = rules.natConflicts(s, interfaces) })
+	return found, err
 }
 
 // rulesOf is Conn.GetRules. That decodes every SNAT target of iptables as revision 0, and so fails or

@@ -1,9 +1,11 @@
 package doctor
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
@@ -11,21 +13,38 @@ import (
 	"github.com/raftvip/raftvip/internal/display"
 )
 
-// readRules reads the rules of all tables that judge IP packets. It needs
-// CAP_NET_ADMIN.
-func readRules() (ruleset, error) {
+// errSlowRules means that the deadline of withRules has passed.
+var errSlowRules = errors.New("there are too many, or the machine is too busy")
+
+// withRules calls judge with the rules of all tables that judge IP packets. They are valid only during that call,
+// and its result only without an error. A zero deadline is no limit. It needs CAP_NET_ADMIN.
+func withRules(deadline time.Time, judge func(ruleset)) error {
 	var socket *netlink.Conn
-	conn, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error { socket = c; return nil }))
+	conn, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error {
+		socket = c
+		return c.SetDeadline(deadline)
+	}))
 	if err != nil {
-		return nil, fmt.Errorf("open nftables: %w", err)
+		return fmt.Errorf("open nftables: %w", err)
 	}
 	defer func() { _ = conn.CloseLasting() }()
+	rules, err := readRules(conn, socket)
+	if err == nil {
+		judge(rules)
+	}
+	if !deadline.IsZero() && time.Now().After(deadline) {
+		return errSlowRules
+	}
+	return err
+}
+
+func readRules(conn *nftables.Conn, socket *netlink.Conn) (ruleset, error) {
 	chains, err := conn.ListChains()
 	if err != nil {
 		return nil, fmt.Errorf("list nftables chains: %w", err)
 	}
 	var out ruleset
-	sets := make(map[string]*ruleChain) // by table: a chain that has its sets
+	sets := &setReader{socket: socket, known: make(map[setKey]match)}
 	for _, c := range chains {
 		switch c.Table.Family {
 		case nftables.TableFamilyINet, nftables.TableFamilyIPv4, nftables.TableFamilyIPv6, nftables.TableFamilyNetdev:
@@ -35,41 +54,13 @@ func readRules() (ruleset, error) {
 		if c.Table.Family == nftables.TableFamilyNetdev && strings.HasPrefix(c.Table.Name, "raftvip_") {
 			continue // the guard, whose sets come and go
 		}
-		r := &ruleChain{Chain: c}
+		r := &ruleChain{Chain: c, sets: sets}
 		if r.rules, err = rulesOf(conn, socket, c); err != nil {
 			return nil, fmt.Errorf("list rules of %s: %w", r.where(), err)
 		}
-		key := familyName(c.Table.Family) + " " + c.Table.Name
-		if sets[key] == nil {
-			sets[key] = r
-			if err := r.readSets(conn); err != nil {
-				return nil, err
-			}
-		}
-		r.sets, r.intervals = sets[key].sets, sets[key].intervals
 		out = append(out, r)
 	}
 	return out, nil
-}
-
-// readSets reads the sets of the chain's table, as far as their keys are plain.
-func (c *ruleChain) readSets(conn *nftables.Conn) error {
-	c.sets, c.intervals = make(map[string][]nftables.SetElement), make(map[string]bool)
-	sets, err := conn.GetSets(c.Table)
-	if err != nil {
-		return fmt.Errorf("list sets of %s: %w", c.where(), err)
-	}
-	for _, s := range sets {
-		if s.Concatenation {
-			continue
-		}
-		elements, err := conn.GetSetElements(s)
-		if err != nil {
-			return fmt.Errorf("list set %s of %s: %w", s.Name, c.where(), err)
-		}
-		c.sets[s.Name], c.intervals[s.Name] = elements, s.Interval
-	}
-	return nil
 }
 
 // legacyTables returns the tables of iptables-legacy in this network namespace, which

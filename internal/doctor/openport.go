@@ -13,13 +13,13 @@ import (
 
 // ClosedPorts returns this machine's rules that drop raftvip's port, or may, with the certain ones first.
 // It uses the subject's Local and Peers.
-func ClosedPorts(s Subject) ([]Filter, error) {
+func ClosedPorts(s Subject) (found []Filter, _ error) {
 	interfaces, err := listInterfaces(s)
 	if err != nil {
 		return nil, err
 	}
-	rules, err := readRules()
-	found := rules.judge(slices.DeleteFunc(questions(interfaces, s.Local, s.Peers), func(p packet) bool { return !p.port }), s.saved)
+	packets := slices.DeleteFunc(questions(interfaces, s.Local, s.Peers), func(p packet) bool { return !p.port })
+	err = withRules(s.deadline, func(rules ruleset) { found = rules.judge(packets, s.saved) })
 	slices.SortStableFunc(found, func(a, b Filter) int { return bit(b.Certain) - bit(a.Certain) })
 	return found, err
 }

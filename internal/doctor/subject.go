@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/display"
@@ -25,8 +24,11 @@ type Subject struct {
 	Heartbeat time.Duration // 0 is not known
 	Guard     *Guard        // nil: no daemon, or a witness
 	VRRP      bool          // an instance speaks VRRP
+	// ClientPorts are the ports about which Facts.ServedOtherwise is asked.
+	ClientPorts []uint16
 
-	saved savedRules
+	saved    savedRules
+	deadline time.Time // for the firewall's rules; zero is no limit
 }
 
 // A VIP is a virtual address and the interface that it belongs on; an empty one is
@@ -41,6 +43,13 @@ type VIP struct {
 // isVIP reports whether an address is virtual.
 func (s Subject) isVIP(a netip.Addr) bool {
 	return slices.ContainsFunc(s.VIPs, func(v VIP) bool { return v.Prefix.Addr() == a })
+}
+
+func (s Subject) virtualAddresses() (all []netip.Addr) {
+	for _, v := range s.VIPs {
+		all = append(all, v.Prefix.Addr())
+	}
+	return all
 }
 
 // choose keeps, of all interfaces of this host, those that matter: with the node's own
@@ -96,20 +105,4 @@ func covering(all []Interface, a netip.Addr) string {
 		}
 	}
 	return name
-}
-
-// parseListening reads the listening sockets of /proc/net/tcp or tcp6 (proc_net_tcp):
-// the address is hexadecimal, in words of the host's order.
-func parseListening(text string) []netip.AddrPort {
-	var out []netip.AddrPort
-	for _, line := range strings.Split(text, "\n") {
-		fields := strings.Fields(line)
-		if len(fields) < 4 || fields[3] != "0A" {
-			continue
-		}
-		if a, ok := parseProcAddress(fields[1]); ok {
-			out = append(out, a)
-		}
-	}
-	return out
 }

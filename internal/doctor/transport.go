@@ -162,6 +162,9 @@ func (e *examination) unicast() {
 
 // verdict says which transport works between all nodes that may own and answered.
 func (e *examination) verdict(silent []string) (Transport, string) {
+	if len(e.unexamined) > 0 {
+		return TransportUnknown, "cannot test transports: " + e.unexamined[0].Name + " was not examined"
+	}
 	owners := e.owners()
 	among := "between all " + fmt.Sprint(len(owners)) + " nodes"
 	if len(owners) == 2 {

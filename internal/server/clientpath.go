@@ -9,6 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/clientpath"
 	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/node/service"
 )
 
 // This file finds signs that clients may be unserved while the cluster is healthy. All are guesses, and so warnings.
@@ -27,10 +28,6 @@ func findPathProblems(found *verdict.List, s *state.State, reports map[string]he
 		}
 		if slices.ContainsFunc(h.All(), awaitsMasterHook) {
 			continue
-		}
-		if p := h.Path.Misbound; p.Number != 0 && !h.NoKnock {
-			text, fix := clientpath.DescribeMisbound(p, n.Name)
-			found.Add(verdict.ServiceMisbound, n.Name, "%s", text).Fix = fix
 		}
 		if hasVirtualRoutes := slices.ContainsFunc(h.All(), func(g health.GroupReport) bool { return g.Duties.Routes }); !hasVirtualRoutes {
 			findMissingRoutes(found, n, live, reports)
@@ -69,6 +66,16 @@ func findMissingRoutes(found *verdict.List, n state.NodeRecord, live []state.Nod
 		p := found.Add(verdict.NoDefaultRoute, n.Name, "%s has no IPv%s default route, although %s has one, so its replies may not reach other subnets", n.Name, version, live[other].Name)
 		p.Fix = "restore the route on " + n.Name + "; to compare the nodes, run on both: ip -" + version + " route show default"
 	}
+}
+
+// misboundSocket returns a socket of this node's tracked services that should probably be on a virtual address.
+// Only doctor asks, because the NAT rules have the last word, and reading them is expensive.
+func (srv *Server) misboundSocket() (service.Port, bool) {
+	own := srv.Reports.Seen()[srv.Node.Self().NodeID]
+	if srv.Services == nil || own.NoKnock || slices.ContainsFunc(own.All(), awaitsMasterHook) {
+		return service.Port{}, false
+	}
+	return clientpath.OffVirtual(srv.Services.Listening(), srv.File.Config(), srv.Node.Known())
 }
 
 // addUntracked is only for doctor, because a router tracks nothing on purpose.

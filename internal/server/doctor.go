@@ -16,17 +16,19 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
+	"github.com/raftvip/raftvip/internal/node/clientpath"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip/guard"
 )
 
 const (
 	// doctorFacts limits how long a member may take to check itself.
-	doctorFacts = 6 * time.Second
+	doctorFacts = doctor.GatherWithin + doctorLatency
 	// doctorDial bounds one connection, and doctorPayload the large data on it.
 	doctorDial    = 3 * time.Second
 	doctorPayload = 3 * time.Second
@@ -122,7 +124,7 @@ func oneLine(err error) string { return display.Clean(err.Error()) }
 func (srv *Server) eachMember(members []doctor.Member, f func(*doctor.Member)) {
 	var all sync.WaitGroup
 	for i := range members {
-		if members[i].Error == "" {
+		if members[i].Error == "" && members[i].FactsError == "" {
 			all.Go(func() { f(&members[i]) })
 		}
 	}
@@ -169,7 +171,7 @@ func (n noAnswer) Error() string { return fmt.Sprintf("no answer within %s", tim
 
 func (noAnswer) Unwrap() error { return context.DeadlineExceeded }
 
-// askFacts asks a member for its clock and for what it knows of itself.
+// askFacts asks a member for its clock and for what it knows of itself. An error means that the member is silent or cannot be trusted.
 func (srv *Server) askFacts(ctx context.Context, m *doctor.Member) error {
 	if m.ID != srv.Node.Self().NodeID {
 		for i := range clockReadings {
@@ -185,7 +187,8 @@ func (srv *Server) askFacts(ctx context.Context, m *doctor.Member) error {
 	}
 	here := func(ctx context.Context, _ struct{}) (doctor.Facts, error) { return srv.doctorFacts(ctx) }
 	if err := askMember(ctx, srv, m, doctorFacts, api.PathDoctorFacts, struct{}{}, &m.Facts, here); err != nil {
-		return err
+		m.Facts, m.FactsError = doctor.Facts{}, oneLine(err) // it has just answered
+		return nil
 	}
 	if err := m.Facts.Validate(); err != nil {
 		return fmt.Errorf("the node sent an invalid report: %w", err)
@@ -197,7 +200,16 @@ func (srv *Server) askFacts(ctx context.Context, m *doctor.Member) error {
 
 // doctorFacts checks this node.
 func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
-	f, err := srv.Host.Gather(srv.doctorSubject(ctx))
+	subject := srv.doctorSubject(ctx)
+	socket, misbound := srv.misboundSocket()
+	if misbound {
+		subject.ClientPorts = clientpath.ClientPorts(socket)
+	}
+	f, err := srv.Host.Gather(ctx, subject)
+	if misbound && !f.ServedOtherwise {
+		text, fix := clientpath.DescribeMisbound(socket, subject.Name)
+		f.Misbound = doctor.Problem{Code: verdict.ServiceMisbound.Code(), Seen: display.Clean(text), Do: display.Clean(fix)}
+	}
 	f.File = srv.File.OnDisk()
 	if fault := srv.Node.DiskHealth().Fault; fault != "" {
 		f.FsyncError = display.Clean(fault)

@@ -119,7 +119,7 @@ func (a alone) examine(ctx context.Context, daemon doctor.Finding) (doctor.Repor
 			a.subject.Peers = append(a.subject.Peers, at)
 		}
 	}
-	facts, err := a.host.Gather(a.subject)
+	facts, err := a.host.Gather(ctx, a.subject)
 	if err != nil {
 		return doctor.Report{}, err
 	}

@@ -56,7 +56,7 @@ func AddProblems(r *doctor.Report, st api.Status) {
 		if k.Check == "" && p.Severity == api.Warning || r.Daemon && (check == doctor.CheckAddress || check == doctor.CheckIdentity) {
 			continue
 		}
-		f := doctor.Finding{Check: check, Node: r.Node, Interface: p.Interface, Result: doctor.Warn, Seen: p.Text, Do: cmp.Or(p.Fix, "run raftvip status for details")}
+		f := doctor.Finding{Check: check, Node: r.Node, Interface: p.Interface, Result: doctor.Warn, Code: p.Code, Seen: p.Text, Do: cmp.Or(p.Fix, "run raftvip status for details")}
 		if k.Fails || api.HealthState(p.Severity) == api.Outage {
 			f.Result = doctor.Fail
 		}

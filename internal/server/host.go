@@ -24,7 +24,7 @@ type Host interface {
 	Connect(ctx context.Context, address string) error
 	Hello(ctx context.Context, address string, secret pki.Secret, external *pki.External, nodeID string) (cluster.Hello, error)
 	NewConflictListener(log *slog.Logger, sink func(vip.Claim)) ConflictListener
-	Gather(doctor.Subject) (doctor.Facts, error)
+	Gather(context.Context, doctor.Subject) (doctor.Facts, error)
 	Probe(context.Context, doctor.Subject, doctor.Plan) (doctor.Probed, error)
 	LocalRoute(netip.Addr) (route string, found bool)
 }
@@ -36,7 +36,10 @@ type ConflictListener interface {
 }
 
 // Linux is the real Host.
-type Linux struct{}
+type Linux struct {
+	// Child gathers the facts of a process with a raised priority. Without it, this process does.
+	Child *doctor.Child
+}
 
 func (Linux) ProbeConflict(ctx context.Context, link string, ip netip.Addr) (net.HardwareAddr, bool, error) {
 	return vip.ProbeConflict(ctx, link, ip)
@@ -59,11 +62,15 @@ func (Linux) Hello(ctx context.Context, address string, secret pki.Secret, exter
 }
 
 func (Linux) Connect(ctx context.Context, address string) error { return cluster.Reach(ctx, address) }
-func (Linux) Gather(s doctor.Subject) (doctor.Facts, error)     { return doctor.Gather(s) }
 func (Linux) LocalRoute(ip netip.Addr) (string, bool)           { return doctor.LocalRoute(ip) }
+func (Linux) HasDefaultRoute(six bool) (bool, error)            { return doctor.HasDefaultRoute(six) }
 
-func (Linux) HasDefaultRoute(six bool) (bool, error)          { return doctor.HasDefaultRoute(six) }
-func (Linux) MayForward(to []netip.Addr, ports []uint16) bool { return doctor.MayForward(to, ports) }
+func (l Linux) Gather(ctx context.Context, s doctor.Subject) (doctor.Facts, error) {
+	if l.Child == nil {
+		return doctor.Gather(s)
+	}
+	return l.Child.Gather(ctx, s)
+}
 
 func (Linux) Probe(ctx context.Context, s doctor.Subject, plan doctor.Plan) (_ doctor.Probed, err error) {
 	plan.Local = s.Local

@@ -169,6 +169,9 @@ func kind(code string, severity api.Severity, exit int, fix string, causes ...*K
 	return kinds[code]
 }
 
+// Code returns the code that scripts and metrics know.
+func (k *Kind) Code() string { return k.code }
+
 func (k *Kind) warns(check string) *Kind { k.Check = check; return k }
 func (k *Kind) fails(check string) *Kind { k.Check, k.Fails = check, true; return k }
 

@@ -118,6 +118,7 @@ vrrp_instance VI_1 {
 	}
 	t.Log(f.run(m, "podman exec raftvip raftvip status --verbose | grep -A3 '^guard *nft'"))
 	f.waitOwner(documentedVIP, m)
+	f.prints(m, "podman exec raftvip raftvip doctor --json", "no nftables rule is known to drop") // the daemon's child has read them
 
 	// A zombie that nobody reaps stays for good, so one look without any is proof.
 	f.eventually("50 runs of the check and no zombie", func() error {

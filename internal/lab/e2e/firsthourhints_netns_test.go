@@ -27,7 +27,7 @@ func TestFirstHourCaseOfAHealthyPairThatServesNobody(t *testing.T) {
 	f.runAll(`printf 'frontend web\n bind 192.0.2.11:80\n http-request return status 200\n' >>/etc/haproxy/haproxy.cfg`)
 	f.run(lb1, "systemctl restart haproxy")
 	f.says(lb1, firstInit+" --service haproxy", "listens on 192.0.2.11:80, but not on a virtual address")
-	f.prints(lb1, "raftvip status", "but not on a virtual address")
+	f.prints(lb1, "raftvip doctor", "but not on a virtual address")
 	wantServed(false)
 	f.run(lb1, bindAll)
 

@@ -45,6 +45,9 @@ func TestSocketsThatMissTheVirtualAddress(t *testing.T) {
 		"0.0.0.0:443 192.0.2.1:80":     0,
 		"192.0.2.10:6443 192.0.2.1:80": 0,
 		"192.0.2.1:53 192.0.2.1:8053":  0,
+		"0.0.0.0:6443 192.0.2.1:80":    0, // statistics on the node's own port 80
+		"192.0.2.1:9153":               0, // the metrics of a UDP service
+		"192.0.2.1:8080":               0, // an application behind a proxy
 		"127.0.0.1:2601 [::1]:2601":    0,
 	} {
 		var sockets []service.Port
@@ -52,11 +55,11 @@ func TestSocketsThatMissTheVirtualAddress(t *testing.T) {
 			at := netip.MustParseAddrPort(text)
 			sockets = append(sockets, service.Port{Addr: at.Addr(), Number: at.Port()})
 		}
-		if got, _ := offVirtual(sockets, &config.Config{}, s); got.Number != want {
+		if got, _ := OffVirtual(sockets, &config.Config{}, s); got.Number != want {
 			t.Errorf("%s: port %d, want %d", listens, got.Number, want)
 		}
 		for _, file := range []*config.Config{{VirtualServers: []config.Pos{{}}}, {Instances: []*config.Instance{{KnockPorts: []uint16{80}}}}} {
-			if _, found := offVirtual(sockets, file, s); found {
+			if _, found := OffVirtual(sockets, file, s); found {
 				t.Errorf("%s is reported with the file %+v", listens, file)
 			}
 		}

@@ -17,15 +17,11 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-const (
-	lookEvery = 5 * time.Second
-	// The NAT rules can be many. They are read again soon only while the operator may be adding one.
-	rereadSoon, rereadRarely = 30 * time.Second, 10 * time.Minute
-)
+const lookEvery = 5 * time.Second
 
 // A Report is what a node has found.
 type Report struct {
-	// Misbound is a socket of a tracked service that should probably be on a virtual address.
+	// Misbound is set only by nodes of 0.7.0, and is ignored. Each node now reports such a socket to doctor.
 	Misbound service.Port `json:"misbound,omitzero"`
 	// Routes has an entry for each family of the virtual addresses.
 	Routes []DefaultRoute `json:"routes,omitempty"`
@@ -46,10 +42,9 @@ type Loss struct {
 	Percent int    `json:"percent"`
 }
 
-// A Host reads this machine's routes and NAT rules, as package doctor does.
+// A Host reads this machine's routes, as package doctor does.
 type Host interface {
 	HasDefaultRoute(six bool) (bool, error)
-	MayForward(to []netip.Addr, ports []uint16) bool
 }
 
 // A Cluster is a *cluster.Node.
@@ -62,9 +57,6 @@ type Cluster interface {
 type Config struct {
 	Host    Host
 	Cluster Cluster
-	File    service.File
-	// Sockets returns those of the tracked services.
-	Sockets func() []service.Port
 	// Unadvertised is the method of advertise.Follower.
 	Unadvertised func(member string) netip.Addr
 	Log          *slog.Logger
@@ -75,11 +67,7 @@ type Watcher struct {
 	Config
 	report atomic.Pointer[Report]
 
-	// The other fields belong to Run.
-	meters    map[string]lossMeter // by node ID
-	suspect   service.Port
-	forwarded bool
-	rereadAt  time.Time
+	meters map[string]lossMeter // by node ID; belongs to Run
 }
 
 // Report returns the newest findings. The caller must not modify them.
@@ -94,26 +82,8 @@ func (w *Watcher) Report() Report {
 func (w *Watcher) Run(ctx context.Context) {
 	for wait.Sleep(ctx, wait.UntilAligned(lookEvery)) == nil {
 		s := w.Cluster.Known()
-		w.report.Store(&Report{Misbound: w.misbound(s), Routes: w.routes(s), Losses: w.losses(s), Unadvertised: w.unadvertised(s)})
+		w.report.Store(&Report{Routes: w.routes(s), Losses: w.losses(s), Unadvertised: w.unadvertised(s)})
 	}
-}
-
-func (w *Watcher) misbound(s *state.State) service.Port {
-	suspect, found := offVirtual(w.Sockets(), w.File.Config(), s)
-	if !found || suspect != w.suspect { // a server that starts opens its sockets one by one
-		w.suspect, w.rereadAt = suspect, time.Time{}
-		return service.Port{}
-	}
-	if now := time.Now(); !now.Before(w.rereadAt) {
-		w.forwarded, w.rereadAt = forwards(w.Host, suspect, s), now.Add(rereadSoon)
-		if w.forwarded {
-			w.rereadAt = now.Add(rereadRarely)
-		}
-	}
-	if w.forwarded {
-		return service.Port{}
-	}
-	return suspect
 }
 
 func (w *Watcher) routes(s *state.State) (all []DefaultRoute) {

@@ -70,16 +70,21 @@ func eachThread(f func(tid int) error) error {
 
 // Ordinary resets the calling thread, and so its future children, to normal priority. The goroutine
 // must be locked to its thread. A thread without raised priority is left alone.
-func Ordinary() error {
-	now, err := unix.SchedGetAttr(0, 0)
+func Ordinary() error { return ordinary(0) }
+
+// AllOrdinary is Ordinary for every thread of the process.
+func AllOrdinary() error { return eachThread(ordinary) }
+
+func ordinary(tid int) error {
+	now, err := unix.SchedGetAttr(tid, 0)
 	if err != nil {
 		return fmt.Errorf("read priority: %w", err)
 	}
-	if now.Policy != unix.SCHED_RR && now.Nice >= 0 {
+	if now.Policy != unix.SCHED_RR && now.Policy != unix.SCHED_FIFO && now.Nice >= 0 {
 		return nil
 	}
 	a := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_NORMAL}
-	if err := unix.SchedSetAttr(0, a, 0); err != nil {
+	if err := unix.SchedSetAttr(tid, a, 0); err != nil {
 		return fmt.Errorf("set ordinary priority: %w", err)
 	}
 	return nil

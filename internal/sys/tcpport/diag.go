@@ -25,6 +25,12 @@ type Listener struct {
 	Queued, Backlog int
 }
 
+// Accepts reports whether the socket takes connections to an address.
+func (l Listener) Accepts(ip netip.Addr) bool {
+	own := l.Addr.Addr()
+	return own == ip || own.IsUnspecified() && (l.DualStack || own.Is4() == ip.Is4())
+}
+
 // From linux/inet_diag.h.
 const (
 	getSockets                 = 18 // TCPDIAG_GETSOCK lists both families in one pass over the kernel's table

@@ -131,11 +131,15 @@ func (inspector) Hello(context.Context, string, pki.Secret, *pki.External, strin
 	return cluster.Hello{}, errors.ErrUnsupported
 }
 
-func (i inspector) Gather(s doctor.Subject) (doctor.Facts, error) {
+func (i inspector) Gather(ctx context.Context, s doctor.Subject) (doctor.Facts, error) {
+	if i.SlowTables.Load() {
+		<-ctx.Done()
+		return doctor.Facts{}, ctx.Err()
+	}
 	link := doctor.Interface{Name: Link, Index: 1, MTU: 1500, Up: true, Running: true, Multicast: true, Addresses: []netip.Prefix{netip.PrefixFrom(i.IP, 24)}}
 	return doctor.Facts{
 		Name: s.Name, Address: s.Address, Witness: s.Witness, Interfaces: []doctor.Interface{link},
-		Guard: s.Guard, DataDir: s.DataDir, Fsync: time.Millisecond, Heartbeat: s.Heartbeat,
+		Guard: s.Guard, DataDir: s.DataDir, Fsync: time.Millisecond, Heartbeat: s.Heartbeat, ServedOtherwise: i.ForwardsPorts.Load(),
 	}, nil
 }
 
@@ -147,8 +151,6 @@ func (inspector) Probe(context.Context, doctor.Subject, doctor.Plan) (doctor.Pro
 func (inspector) LocalRoute(netip.Addr) (string, bool) { return "", false }
 
 func (i inspector) HasDefaultRoute(bool) (bool, error) { return !i.NoDefaultRoute.Load(), nil }
-
-func (i inspector) MayForward([]netip.Addr, []uint16) bool { return i.ForwardsPorts.Load() }
 
 func (i inspector) NewConflictListener(_ *slog.Logger, sink func(vip.Claim)) server.ConflictListener {
 	return conflictListener{i.kernel, sink}

@@ -51,6 +51,8 @@ type Machine struct {
 	Tunnels []string
 	// BehindNAT means that Link has another address than IP.
 	BehindNAT bool
+	// SlowTables keeps the daemon from ever finishing to read those tables for doctor.
+	SlowTables atomic.Bool
 	// Keepalived are the keepalived processes on the machine.
 	Keepalived []keepalived.Process
 	// Log, if not nil, receives the daemon's log in place of the world's trace.
