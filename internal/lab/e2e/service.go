@@ -47,6 +47,8 @@ type Requests struct {
 	Succeeded, Refused, Reset int
 	// Gap is the longest time between the starts of two successful requests, less the interval.
 	Gap time.Duration
+	// Slowest is the longest time that a successful request took.
+	Slowest time.Duration
 }
 
 // RequestDuring makes a request to port 80 of an address at every interval while f runs.
@@ -57,11 +59,13 @@ func RequestDuring(from *netlab.Host, to netip.Addr, interval time.Duration, f f
 	one := func() {
 		began := time.Now()
 		err := from.Do(func() error { return getOnce(to) })
+		took := time.Since(began)
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
 		case err == nil:
 			r.Succeeded, succeeded = r.Succeeded+1, append(succeeded, began)
+			r.Slowest = max(r.Slowest, took)
 		case errors.Is(err, syscall.ECONNREFUSED):
 			r.Refused++
 		case errors.Is(err, syscall.ECONNRESET), errors.Is(err, io.EOF):

@@ -69,5 +69,6 @@ func (b *bench) manualSteps() (out []step, err error) {
 
 	out = append(out, b.ownersStep(three, defaultHeartbeat, 64, max(1, b.n/4)))
 	out = append(out, withTrials(b.n/4).connectionSteps()...)
+	out = append(out, b.tablesSteps()...)
 	return append(out, b.interfaceSteps()...), err
 }

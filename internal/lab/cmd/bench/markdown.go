@@ -106,6 +106,7 @@ no processor stood still for longer than %s ms; "all" has every trial. docs/dev/
 	r.Service.write(w)
 	r.Reaction.write(w)
 	r.Interfaces.write(w)
+	r.Tables.write(w)
 	r.Cloud.write(w)
 	r.writeElections(w)
 	r.writeNetwork(w)

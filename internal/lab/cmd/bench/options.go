@@ -19,7 +19,7 @@ import (
 // sectionNames are what a run consists of, in this order.
 var sectionNames = []string{
 	"gaps", pairSection, "moves", "connections", "service", reactionSection, pacemakerSection, "cloud",
-	"elections", "loss", "link", "addresses", "load", "idle", "groups", "scale", "growth", "size", interfacesSection,
+	"elections", "loss", "link", "addresses", "load", "idle", "groups", "scale", "growth", "size", tablesSection, interfacesSection,
 }
 
 // defaultHeartbeat is that of a cluster whose configuration does not say.
@@ -33,6 +33,7 @@ type options struct {
 	keepalivedN    int // 0: see trialsOf
 	elections      int
 	interfaces     int
+	tablesPercent  int
 	heartbeats     []time.Duration
 	loadHeartbeats []time.Duration
 	adverts        []trial.Keepalived
@@ -54,7 +55,7 @@ type options struct {
 // quick is what -quick changes of what is not given.
 var quick = map[string]string{
 	"n": "2", "elections": "4", "heartbeats": "300ms,50ms", "load-heartbeats": "300ms,50ms",
-	"adverts": "v3/100ms", "busy": "5s", "idle": "5s", "loss": "3s", "link": "3s", "interfaces": "120",
+	"adverts": "v3/100ms", "busy": "5s", "idle": "5s", "loss": "3s", "link": "3s", "interfaces": "120", "tables": "10",
 }
 
 // headline is the same for -headline.
@@ -86,6 +87,7 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	f.IntVar(&o.keepalivedN, "keepalived-n", 0, "trials of each with keepalived; 0: half of -n, or a quarter where it takes a second or more to notice a failure")
 	f.IntVar(&o.elections, "elections", 200, "how many elections there must be; failures of the section gaps count")
 	f.IntVar(&o.interfaces, "interfaces", 1000, "bridge ports in the section interfaces; the stop has 0.3 and 3 times as many interfaces")
+	f.IntVar(&o.tablesPercent, "tables", 100, "size of the large tables in the section tables, in `PERCENT`")
 	f.StringVar(&heartbeats, "heartbeats", "1s,300ms,200ms,100ms,50ms,30ms", "heartbeat `TIMEOUTS` of raftvip for gaps after failures")
 	f.StringVar(&loadHeartbeats, "load-heartbeats", "1s,500ms,300ms,200ms,100ms,50ms,30ms", "heartbeat `TIMEOUTS` for false failovers")
 	f.StringVar(&adverts, "adverts", "v2/1s,v3/100ms,v3/10ms", "VRRP versions and advert `INTERVALS` of keepalived; may be empty")
@@ -94,10 +96,10 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	f.DurationVar(&o.idleFor, "idle", 10*time.Second, "over how long idle processor time is measured")
 	f.DurationVar(&o.lossFor, "loss", 20*time.Second, "how long each rate of packet loss lasts; 0 leaves only the power losses")
 	f.DurationVar(&o.linkFor, "link", 25*time.Second, "how long the owner's link is full")
-	f.StringVar(&o.older, "older", "", "also measure this `PROGRAM`, an older raftvip, in gaps, moves, loss, link, idle, groups, reaction and interfaces")
+	f.StringVar(&o.older, "older", "", "also measure this `PROGRAM`, an older raftvip, in gaps, moves, loss, link, idle, groups, reaction, tables and interfaces")
 	f.BoolVar(&o.headline, "headline", false, "only loss, a full link, the moves of a restart, 1 and 64 groups, and three idle nodes")
 	f.BoolVar(&o.manual, "manual", false, "measure what the manual quotes, in place of -sections")
-	f.StringVar(&o.publish, "publish", "", "measure nothing; write this JSON `REPORT` of -manual, or of the sections reaction, interfaces and cloud, into README.md and docs/performance.md")
+	f.StringVar(&o.publish, "publish", "", "measure nothing; write this JSON `REPORT` of -manual, or of the sections reaction, tables, interfaces and cloud, into README.md and docs/performance.md")
 	f.DurationVar(&o.threshold, "stall", 10*time.Millisecond, "how long the machine may stand still in a clean trial; 5ms at least")
 	f.StringVar(&o.out, "out", "bin/bench", "where DATE-COMMIT.md and .json are written")
 	f.StringVar(&o.commit, "commit", "", "what is measured (default: ask git)")
@@ -137,6 +139,7 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	bound(len(list(sections)) > 0, "-sections: must name one at least")
 	bound(o.n >= 1, "-n: must be at least 1")
 	bound(o.interfaces >= 10 && o.interfaces <= 1000, "-interfaces: must be 10 to 1000")
+	bound(o.tablesPercent >= 1 && o.tablesPercent <= 400, "-tables: must be 1 to 400")
 	bound(o.pairN >= 0, "-pair-n: must not be negative")
 	bound(o.keepalivedN >= 0 && o.elections >= 0, "-keepalived-n, -elections: must not be negative")
 	bound(o.busyFor >= time.Second && o.idleFor >= time.Second, "-busy, -idle: must be at least 1s")

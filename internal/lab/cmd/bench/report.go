@@ -29,6 +29,7 @@ type report struct {
 	Service     serviceResults    `json:"service,omitempty"`
 	Reaction    reactionResults   `json:"reaction,omitzero"`
 	Interfaces  interfaceResults  `json:"interfaces,omitempty"`
+	Tables      tablesResults     `json:"tables,omitempty"`
 	Cloud       cloudResults      `json:"cloud,omitempty"`
 
 	Gaps      []gap            `json:"gaps,omitempty"`

@@ -162,6 +162,9 @@ func (b *bench) steps() ([]step, error) {
 	if b.has("size") {
 		add(b.sizeStep(b.n))
 	}
+	if b.has(tablesSection) {
+		add(b.tablesSteps()...)
+	}
 	if b.has(interfacesSection) {
 		add(b.interfaceSteps()...)
 	}
