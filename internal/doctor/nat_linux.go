@@ -52,11 +52,7 @@ func rulesOf(conn *nftables.Conn, socket *netlink.Conn, c *nftables.Chain) (rule
 // decodeExpression returns nil for an expression that it cannot read, which makes its rule uncertain.
 func decodeExpression(b []byte) expr.Any {
 	name, data := unix.ByteSliceToString(attribute(b, unix.NFTA_EXPR_NAME)), attribute(b, unix.NFTA_EXPR_DATA)
-	e, family := map[string]expr.Any{
-		"bitwise": &expr.Bitwise{}, "cmp": &expr.Cmp{}, "counter": &expr.Counter{}, "ct": &expr.Ct{}, "fib": &expr.Fib{}, "immediate": &expr.Immediate{},
-		"log": &expr.Log{}, "lookup": &expr.Lookup{}, "masq": &expr.Masq{}, "match": &expr.Match{}, "meta": &expr.Meta{}, "nat": &expr.NAT{},
-		"payload": &expr.Payload{}, "range": &expr.Range{}, "redir": &expr.Redir{}, "reject": &expr.Reject{}, "target": &expr.Target{},
-	}[name], byte(unix.NFPROTO_IPV4)
+	e, family := newExpression(name), byte(unix.NFPROTO_IPV4)
 	switch {
 	case name == "target":
 		family = unix.NFPROTO_UNSPEC
@@ -67,6 +63,47 @@ func decodeExpression(b []byte) expr.Any {
 		return nil
 	}
 	return e
+}
+
+// newExpression returns nil for a kind that no walk follows.
+func newExpression(name string) expr.Any {
+	switch name {
+	case "bitwise":
+		return &expr.Bitwise{}
+	case "cmp":
+		return &expr.Cmp{}
+	case "counter":
+		return &expr.Counter{}
+	case "ct":
+		return &expr.Ct{}
+	case "fib":
+		return &expr.Fib{}
+	case "immediate":
+		return &expr.Immediate{}
+	case "log":
+		return &expr.Log{}
+	case "lookup":
+		return &expr.Lookup{}
+	case "masq":
+		return &expr.Masq{}
+	case "match":
+		return &expr.Match{}
+	case "meta":
+		return &expr.Meta{}
+	case "nat":
+		return &expr.NAT{}
+	case "payload":
+		return &expr.Payload{}
+	case "range":
+		return &expr.Range{}
+	case "redir":
+		return &expr.Redir{}
+	case "reject":
+		return &expr.Reject{}
+	case "target":
+		return &expr.Target{}
+	}
+	return nil
 }
 
 // attribute returns the data of a netlink attribute, or nil.
