@@ -311,6 +311,7 @@ func (n *Node) Run(ctx context.Context) error {
 	tasks.Go(func() error { n.keepReporting(ctx); return nil })
 	tasks.Go(func() error { n.keepPushing(ctx); return nil })
 	tasks.Go(func() error { n.keepWarm(ctx); return nil })
+	tasks.Go(func() error { n.keepEndingDetours(ctx); return nil })
 	tasks.Go(func() error { n.keepBeats(ctx); return nil })
 	tasks.Go(func() error { n.keepConfirmingPauses(ctx); return nil })
 	tasks.Go(func() error { n.keepIdentities(ctx); return nil })

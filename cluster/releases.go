@@ -67,7 +67,7 @@ func (s *releases) call(ctx context.Context, id, address string, r group.Release
 // A spareClient keeps one connection to each member for releases.
 type spareClient struct {
 	client *port.Client
-	lost   atomic.Bool // a call has failed, so keepWarm must reconnect
+	lost   atomic.Bool // a call has failed or connections were closed, so keepWarm must reconnect
 }
 
 // needsSpare reports whether releases need their own connections. The owner of a non-default group

@@ -63,6 +63,7 @@ func inRealTime(t *testing.T) {
 var memoryNet struct {
 	ports     atomic.Int32
 	listeners sync.Map // address to *memoryListener
+	onDial    sync.Map // address to a func() that runs before each dial
 }
 
 const memoryLatency = 100 * time.Microsecond
@@ -104,6 +105,9 @@ func (l *memoryListener) Close() error {
 }
 
 func dialInMemory(ctx context.Context, _, address string) (net.Conn, error) {
+	if before, ok := memoryNet.onDial.Load(address); ok {
+		before.(func())()
+	}
 	time.Sleep(2 * memoryLatency)
 	refused := &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 	found, ok := memoryNet.listeners.Load(address)
@@ -113,7 +117,7 @@ func dialInMemory(ctx context.Context, _, address string) (net.Conn, error) {
 	l, source := found.(*memoryListener), tcpAddr(newMemoryAddress())
 	readHere, writeThere := net.Pipe()
 	readThere, writeHere := net.Pipe()
-	here, there := newMemoryConn(readHere, writeHere, source, l.Addr()), newMemoryConn(readThere, writeThere, l.Addr(), source)
+	here, there := newMemoryConn(readHere, writeHere, source, tcpAddr(address)), newMemoryConn(readThere, writeThere, l.Addr(), source)
 	select {
 	case l.conns <- there:
 		return here, nil

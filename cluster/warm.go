@@ -54,6 +54,25 @@ func (n *Node) keepWarm(ctx context.Context) {
 	}
 }
 
+// keepEndingDetours returns to the address that a member advertises, after a fault has made this node use another.
+func (n *Node) keepEndingDetours(ctx context.Context) {
+	ticks := wait.NewTicker(membershipInterval)
+	defer ticks.Stop()
+	for {
+		for _, node := range n.State().SortedNodes() {
+			if n.port.EndDetour(ctx, node.ID) {
+				n.log.Debug("a member answers at its advertised address again", "member", node.Name, "address", node.Address)
+				n.spare.lost.Store(true) // keepWarm then replaces all closed connections
+			}
+		}
+		select {
+		case <-ticks.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // warmGroups uses the Raft connection to a member, which all groups share. A witness skips this,
 // because it campaigns only when no other node can.
 func (n *Node) warmGroups(node state.NodeRecord) bool {

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 )
 
 // maxKnown limits the addresses remembered for one node.
@@ -24,6 +25,8 @@ type nodeAddresses struct {
 	said string
 	// good is set if the first address has worked and has not failed since.
 	good bool
+	// returns are the attempts to reach the node at said while another address is in use.
+	returns returnAttempts
 }
 
 func (b *AddressBook) of(id string) *nodeAddresses {
@@ -117,6 +120,35 @@ func (b *AddressBook) Missed(id, address string) {
 		w.known = append(w.known[1:len(w.known):len(w.known)], address)
 		w.good = false
 	}
+}
+
+// advertised returns the address that a node itself has given, or "".
+func (b *AddressBook) advertised(id string) string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.of(id).said
+}
+
+// beginReturn records an attempt to return to a node's advertised address, and reports false if none is due.
+func (b *AddressBook) beginReturn(id string, now time.Time) (due bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	w := b.of(id)
+	w.returns, due = w.returns.next(now)
+	return due
+}
+
+// returnTo prefers an address at which a node has just authenticated, if the node still advertises it.
+func (b *AddressBook) returnTo(id, address string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	w := b.of(id)
+	if w.said != address {
+		return false
+	}
+	w.lead(address)
+	w.good = true
+	return true
 }
 
 // Settle forgets a node's other addresses if the given address is the one that works.

@@ -51,7 +51,7 @@ func (p *Port) DialNode(ctx context.Context, proto, address, expect string) (net
 	state := conn.ConnectionState()
 	// In TLS 1.3, a server's rejection of this node's certificate appears only at the first read.
 	tracked := p.track(&Conn{
-		Conn: conn, Peer: pki.PeerID(state), Run: pki.PeerRun(state), asked: address, at: at,
+		Conn: conn, Peer: pki.PeerID(state), Run: pki.PeerRun(state), asked: address, at: at, fromBook: expect != "",
 		beats: proto == pki.ProtoBeat, calls: callState{unused: proto == pki.ProtoAPI},
 	})
 	if tracked == nil {

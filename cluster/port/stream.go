@@ -25,6 +25,8 @@ type Conn struct {
 	// asked is the address that the caller gave, and at the address that was dialled. Both are ""
 	// on an inbound connection.
 	asked, at string
+	// fromBook is set if the address book chose at. Other connections only look for members.
+	fromBook bool
 	// opened is when the handshake completed, by the wall clock.
 	opened time.Time
 	// inner marks a stream within another Conn, which already counts its bytes.
