@@ -24,7 +24,8 @@ func (d *Daemon) openServices() {
 	d.knocker = knock.New(d.env.Knocks, d.knockView, &d.inputs, d.log)
 	d.runners.ClusterChanged.Subscribe(d.knocker)
 	d.clientPath = &clientpath.Watcher{Config: clientpath.Config{
-		Host: d.env.Inspector, Cluster: d.node, Unadvertised: d.member.Address.Unadvertised, Log: d.log,
+		Host: d.env.Inspector, Cluster: d.node, Log: d.log,
+		Self: d.node.Self().NodeID, OtherLANs: d.member.Address.OtherLANs,
 	}}
 }
 

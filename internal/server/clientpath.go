@@ -1,7 +1,6 @@
 package server
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -16,9 +15,7 @@ import (
 
 func findPathProblems(found *verdict.List, s *state.State, reports map[string]health.Seen) {
 	live := slices.DeleteFunc(s.SortedNodes(), func(n state.NodeRecord) bool { return !alive(reports[n.ID]) })
-	if len(live) == 2 {
-		findDifferentLANs(found, live[0], live[1], reports)
-	}
+	findDifferentLANs(found, s, live, reports)
 	for _, n := range live {
 		h := reports[n.ID]
 		for _, loss := range h.Path.Losses {
@@ -33,18 +30,6 @@ func findPathProblems(found *verdict.List, s *state.State, reports map[string]he
 			findMissingRoutes(found, n, live, reports)
 		}
 	}
-}
-
-// findDifferentLANs reports a pair that needs both of its LANs. If the owner loses the LAN that it advertises,
-// the standby still gets heartbeats, but cannot ask for a vote. Both nodes must agree, because a local bridge can have any subnet.
-func findDifferentLANs(found *verdict.List, a, b state.NodeRecord, reports map[string]health.Seen) {
-	ofA, ofB := reports[a.ID].Path.Unadvertised, reports[b.ID].Path.Unadvertised
-	if !ofA.IsValid() || !ofB.IsValid() {
-		return
-	}
-	p := found.Add(verdict.DifferentLANs, b.Name, "%s (%s) and %s (%s) advertise addresses on different LANs, so the pair may not fail over while either LAN is down", a.Name, a.Address, b.Name, b.Address)
-	p.Fix = fmt.Sprintf(`choose one LAN that works: write either "advertise %s" in the raft block of %s, or "advertise %s" in that of %s, and reload that node; `+
-		`if it listens on one address, change "listen" too, and restart it instead`, ofA, a.Name, ofB, b.Name)
 }
 
 // awaitsMasterHook reports whether a hook may still set up the routes or the service of a standby.

@@ -44,25 +44,6 @@ func (s addresses) firstGood(list []string) string {
 	return ""
 }
 
-// unadvertised implements Follower.Unadvertised.
-func (s addresses) unadvertised(advertised, member string) (found netip.Addr) {
-	own, isLocal := s.at(advertised)
-	peer, err := netip.ParseAddrPort(member)
-	if !isLocal || err != nil {
-		return netip.Addr{} // a host name or NAT hides the LAN
-	}
-	for _, h := range s.own {
-		switch {
-		case !h.prefix.Contains(peer.Addr().Unmap()):
-		case h.link == own.link:
-			return netip.Addr{}
-		case s.lasting(h) && !found.IsValid():
-			found = h.prefix.Addr()
-		}
-	}
-	return found
-}
-
 func (s addresses) lasting(h hostAddress) bool {
 	return !h.transient && !isVIP(h.prefix.Addr(), s.vips)
 }

@@ -86,15 +86,6 @@ func before(list []string, address string) []string {
 // Notify requests another check of the addresses. It does not block.
 func (f *Follower) Notify() { wait.Notify(f.recheck) }
 
-// Unadvertised returns this host's address on the LAN of a member's IP:PORT, if this node advertises
-// one on another interface. Otherwise the result is not valid.
-func (f *Follower) Unadvertised(member string) netip.Addr {
-	if here := f.listed.Load(); here != nil {
-		return here.unadvertised(f.Node.Advertise(), member)
-	}
-	return netip.Addr{}
-}
-
 // Run follows this host's addresses until ctx ends.
 func (f *Follower) Run(ctx context.Context) {
 	watching := make(chan struct{})

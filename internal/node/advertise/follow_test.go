@@ -128,7 +128,7 @@ func TestUnadvertisedAddressOnAMembersLAN(t *testing.T) {
 		if c.want != "" {
 			want = netip.MustParseAddr(c.want)
 		}
-		if got := here.unadvertised(WithPort(c.advertised), WithPort(c.member)); got != want {
+		if got := here.unadvertised(WithPort(c.advertised), WithPort(c.member)).Addr(); got != want {
 			t.Errorf("%s: %v, want %v", name, got, want)
 		}
 	}

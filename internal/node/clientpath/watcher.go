@@ -4,7 +4,6 @@
 package clientpath
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -26,7 +26,9 @@ type Report struct {
 	// Routes has an entry for each family of the virtual addresses.
 	Routes []DefaultRoute `json:"routes,omitempty"`
 	Losses []Loss         `json:"losses,omitempty"`
-	// Unadvertised is the address of a pair's node on the LAN that only its peer advertises.
+	// OtherLANs are the members' LANs that this node is on and does not advertise.
+	OtherLANs []advertise.OtherLAN `json:"other_lans,omitempty"`
+	// Unadvertised is the address of OtherLANs in a pair. 0.7.0 sends and reads only this field.
 	Unadvertised netip.Addr `json:"unadvertised,omitzero"`
 }
 
@@ -57,9 +59,10 @@ type Cluster interface {
 type Config struct {
 	Host    Host
 	Cluster Cluster
-	// Unadvertised is the method of advertise.Follower.
-	Unadvertised func(member string) netip.Addr
-	Log          *slog.Logger
+	// Self is this node's ID, and OtherLANs the method of its advertise.Follower.
+	Self      string
+	OtherLANs func(others []state.NodeRecord) []advertise.OtherLAN
+	Log       *slog.Logger
 }
 
 // A Watcher keeps the Report of one node.
@@ -67,7 +70,9 @@ type Watcher struct {
 	Config
 	report atomic.Pointer[Report]
 
-	meters map[string]lossMeter // by node ID; belongs to Run
+	// The other fields belong to Run.
+	meters   map[string]lossMeter // by node ID
+	lastLANs []advertise.OtherLAN
 }
 
 // Report returns the newest findings. The caller must not modify them.
@@ -82,7 +87,8 @@ func (w *Watcher) Report() Report {
 func (w *Watcher) Run(ctx context.Context) {
 	for wait.Sleep(ctx, wait.UntilAligned(lookEvery)) == nil {
 		s := w.Cluster.Known()
-		w.report.Store(&Report{Routes: w.routes(s), Losses: w.losses(s), Unadvertised: w.unadvertised(s)})
+		lans := w.otherLANs(s)
+		w.report.Store(&Report{Routes: w.routes(s), Losses: w.losses(s), OtherLANs: lans, Unadvertised: unadvertised(s, lans)})
 	}
 }
 
@@ -111,12 +117,4 @@ func (w *Watcher) losses(s *state.State) (all []Loss) {
 		}
 	}
 	return all
-}
-
-// unadvertised looks only at a pair, because three nodes may have a direct link between each two.
-func (w *Watcher) unadvertised(s *state.State) netip.Addr {
-	if both := s.SortedNodes(); len(both) == 2 {
-		return cmp.Or(w.Unadvertised(both[0].Address), w.Unadvertised(both[1].Address))
-	}
-	return netip.Addr{}
 }

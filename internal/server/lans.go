@@ -1,0 +1,66 @@
+package server
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/node/advertise"
+	"github.com/raftvip/raftvip/internal/node/health"
+)
+
+// findDifferentLANs reports two nodes that need both of their LANs. If the owner loses the LAN that it advertises,
+// the other node still gets heartbeats, but cannot ask for a vote. A further voter can often bridge that.
+func findDifferentLANs(found *verdict.List, s *state.State, live []state.NodeRecord, reports map[string]health.Seen) {
+	for i, a := range live {
+		for _, b := range live[i+1:] {
+			ofA, aIsOff := offLAN(a, b, reports)
+			ofB, bIsOff := offLAN(b, a, reports)
+			// Both nodes must agree, because a local bridge can have any subnet.
+			if !aIsOff || !bIsOff || isDirectLink(a, b, live, reports) {
+				continue
+			}
+			mover, fix := adviseLAN(a, b, ofA, ofB)
+			p := found.Add(verdict.DifferentLANs, mover, "%s (%s) and %s (%s) advertise addresses on different LANs, so a failover may fail while either LAN is down",
+				a.Name, a.Address, b.Name, b.Address)
+			p.Fix = fix
+			if len(s.Nodes) > 2 {
+				p.Severity = api.Warning
+			}
+			return
+		}
+	}
+}
+
+// offLAN returns the address that n has on the LAN of other, and does not advertise. The state may be newer than the report.
+func offLAN(n, other state.NodeRecord, reports map[string]health.Seen) (advertise.OtherLAN, bool) {
+	lan, found := reports[n.ID].Path.OnLANOf(other.ID)
+	advertised, _ := netip.ParseAddrPort(n.Address) // a host name equals no address
+	return lan, found && lan.Own != advertised.Addr()
+}
+
+// isDirectLink reports whether a third node that can own lacks one of the two LANs. No single LAN may then join all nodes.
+func isDirectLink(a, b state.NodeRecord, live []state.NodeRecord, reports map[string]health.Seen) bool {
+	return slices.ContainsFunc(live, func(n state.NodeRecord) bool {
+		_, besideA := offLAN(n, a, reports)
+		_, besideB := offLAN(n, b, reports)
+		isThird := n.ID != a.ID && n.ID != b.ID && !n.Witness
+		return isThird && !besideA && !besideB
+	})
+}
+
+// adviseLAN returns the node that should advertise another address, and the hint. It prefers the clients' LAN.
+func adviseLAN(a, b state.NodeRecord, ofA, ofB advertise.OtherLAN) (mover, fix string) {
+	const listen = `if it listens on one address, change "listen" too, and restart it instead`
+	if ofA.Clients == ofB.Clients {
+		return b.Name, fmt.Sprintf(`choose one LAN, if possible that of the clients: write either "advertise %s" in the raft block of %s, `+
+			`or "advertise %s" in that of %s, and reload that node; %s`, ofA.Own, a.Name, ofB.Own, b.Name, listen)
+	}
+	if ofA.Clients {
+		b, ofB = a, ofA
+	}
+	return b.Name, fmt.Sprintf(`use the clients' LAN: allow raftvip's port on it, write "advertise %s" in the raft block of %s, and reload that node; %s`, ofB.Own, b.Name, listen)
+}
