@@ -36,8 +36,10 @@ func (n *Node) handleCallBack(ctx context.Context, req JoinRequest) (any, error)
 	if err != nil {
 		return nil, state.Refuse(CodeUnreachable, "", "%s cannot connect to %s at %s: %s", n.opts.Identity.Name, req.Name, req.Address, reason(err))
 	}
-	if s := n.Known(); s.Settings.Cloud != "" {
-		return JoinAnswer{Cloud: s.Settings.Cloud, Instances: s.Instances}, conn.Close()
+	s := n.Known()
+	answer := JoinAnswer{Nodes: s.SortedNodes()}
+	if s.Settings.Cloud != "" {
+		answer.Cloud, answer.Instances = s.Settings.Cloud, s.Instances
 	}
-	return struct{}{}, conn.Close()
+	return answer, conn.Close()
 }

@@ -392,26 +392,28 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	}
 	var got cluster.JoinAnswer
 	var secret pki.Secret
-	req := cluster.JoinRequest{NodeID: id.NodeID, Name: id.Name, Address: id.Chosen, Witness: id.Witness, Replace: replace}
-	send := func(testOnly bool) error {
+	req := cluster.JoinRequest{NodeID: id.NodeID, Name: id.Name, Witness: id.Witness, Replace: replace}
+	send := func(own string, testOnly bool) error {
 		return waitOut(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context) (err error) {
-			req.Clock, req.TestOnly = time.Now(), testOnly
+			req.Address, req.Clock, req.TestOnly = own, time.Now(), testOnly
 			got, secret, err = cluster.Join(ctx, address, token, external, req)
 			return err
 		})
 	}
 	err = waiting(cmd.ErrOrStderr(), func() error {
 		if !n.untested {
-			if err := test.inward(func() error { return send(true) }); err != nil {
+			if err := test.inward(func() error { return send(id.Chosen, true) }); err != nil {
 				return err
 			}
 		}
+		tested := got
+		id.Chosen = preferMembersLAN(id, c, tested.Nodes, test, func(own string) error { return send(own, true) })
 		if !id.Witness {
-			if _, err := tryCloud(cmd.Context(), server.CloudTrial{Cloud: got.Cloud, File: c, Instances: got.Instances}, n.name, cmd.ErrOrStderr()); err != nil {
+			if _, err := tryCloud(cmd.Context(), server.CloudTrial{Cloud: tested.Cloud, File: c, Instances: tested.Instances}, n.name, cmd.ErrOrStderr()); err != nil {
 				return err
 			}
 		}
-		return send(false)
+		return send(id.Chosen, false)
 	})
 	switch {
 	case errors.Is(err, cluster.ErrOtherToken):
@@ -443,6 +445,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	if !id.Witness {
 		fmt.Fprint(cmd.ErrOrStderr(), offerKeepalivedFile(os.DirFS("/"), c, n.now))
 	}
+	warnOfOtherLAN(cmd.ErrOrStderr(), id, c, got.Nodes)
 	paired := voters == 2 && !slices.ContainsFunc(got.Nodes, func(m state.NodeRecord) bool { return m.Witness })
 	if text := server.SurvivalWarning(voters); text != "" && !paired {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)

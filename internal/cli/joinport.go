@@ -56,6 +56,16 @@ func (p portTest) inward(callBack func() error) error {
 	return err
 }
 
+// whileListening is inward without its advice, for an address that the node can do without.
+func (p portTest) whileListening(callBack func() error) error {
+	ln, err := net.Listen("tcp", p.listen)
+	if err != nil {
+		return err
+	}
+	defer ln.Close()
+	return callBack()
+}
+
 // judgeRules replaces the test with a member that is too old for it.
 func (p portTest) judgeRules() error {
 	switch rules := closedPorts(p.own, p.member); {

@@ -62,7 +62,13 @@ func (r *root) join(ctx context.Context, in api.WitnessAdd, s Settings, running 
 	req.TestOnly = running // only a witness that runs can be reached
 	got, secret, err := via.join(ctx, member, token, external, req)
 	if passed := err == nil || errors.Is(err, errors.ErrUnsupported); running && passed {
-		req.TestOnly = false
+		beside := req
+		if beside.Address = advertise.Beside(via.addresses, id, file, got.Nodes, nil); beside.Address != "" {
+			if _, _, err := via.join(ctx, member, token, external, beside); err == nil {
+				id.Chosen = beside.Address
+			}
+		}
+		req.Address, req.TestOnly = id.Chosen, false
 		got, secret, err = via.join(ctx, member, token, external, req)
 	}
 	switch refusal, refused := errors.AsType[*state.Refusal](err); {
