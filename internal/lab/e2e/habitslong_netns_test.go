@@ -117,8 +117,9 @@ func TestLongHabitHeartbeatsMovedInOneFile(t *testing.T) {
 	for _, n := range p.Nodes {
 		serveName(t, n.Host, n.Name)
 		p.warns(n, warning)
-		if out := run(t, n, "status"); !strings.Contains(out, advertise(p.b, netlab.Front)) || !strings.Contains(out, advertise(p.a, netlab.Peer)) {
-			t.Errorf("the hint lacks an address:\n%s", out)
+		out := run(t, n, "status")
+		if !strings.HasPrefix(out, "degraded") || !strings.Contains(out, advertise(p.b, netlab.Front)) || strings.Contains(out, advertise(p.a, netlab.Peer)) {
+			t.Errorf("status must be degraded, and recommend only the clients' LAN:\n%s", out)
 		}
 	}
 	moveToFront(p.b)
