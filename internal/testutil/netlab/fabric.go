@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/mdlayher/arp"
@@ -19,8 +21,12 @@ type Fabric struct{ Router *Host }
 // StartFabric makes a client the router. The nodes still need a route through it.
 func (l *Lab) StartFabric(ctx context.Context, router *Host) (Fabric, error) {
 	f := Fabric{router}
+	var ports []string // the peer network stays as it is
+	for _, h := range l.endHosts() {
+		ports = append(ports, strconv.Itoa(h.ports[Front]))
+	}
 	_, err := l.sw.Exec(ctx, "nft", fmt.Sprintf("add table bridge fabric; add chain bridge fabric ports { type filter hook forward priority 0; };"+
-		"add rule bridge fabric ports iif != %d oif != %[1]d drop", router.ports[Front]))
+		"add rule bridge fabric ports iif != %d oif != %[1]d iif { %s } drop", router.ports[Front], strings.Join(ports, ", ")))
 	for _, h := range l.endHosts() {
 		if h != router {
 			err = errors.Join(err, f.Deliver(h.Addr4(Front), h))
