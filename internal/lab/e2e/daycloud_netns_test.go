@@ -29,7 +29,7 @@ func (d *day) inCloud(r recipe) recipe {
 		d.server.setUp(s)
 	}
 	r.keepalived = func(s *site, i int) string {
-		return strings.TrimSuffix(d.server.keepalived(s, i), "}\n") + keepalivedInCloud(s, i) + "}\n"
+		return strings.TrimSuffix(d.server.keepalived(s, i), "}\n") + keepalivedInCloud(s, i, netlab.Front) + "}\n"
 	}
 	return r
 }
@@ -41,8 +41,8 @@ func (d *day) equipForCloud(m *netlab.Machine) {
 }
 
 // keepalivedInCloud returns the further lines of a machine's instance.
-func keepalivedInCloud(s *site, machine int) string {
-	return fmt.Sprintf(" unicast_peer {\n %v\n }\n notify_master /usr/local/bin/take\n", s.pair[1-machine].Host.Addr4(netlab.Front))
+func keepalivedInCloud(s *site, machine int, on netlab.Network) string {
+	return fmt.Sprintf(" unicast_peer {\n %v\n }\n notify_master /usr/local/bin/take\n", s.pair[1-machine].Host.Addr4(on))
 }
 
 // destinations says where the client's packets go, on a LAN or in a cloud.

@@ -32,25 +32,11 @@ const (
 
 // TestSiteFailsOverAfterAChore is the case of CI.
 func TestSiteFailsOverAfterAChore(t *testing.T) {
-	runWeek(t, haproxyGuideSite, []siteCase{{restartJournald, theStandby, deadService}})
+	runWeek(t, haproxyGuideSite, []siteCase{{restartJournald, theStandby, deadService}}, new(siteTally))
 }
 
-// A siteOutcome is what the clients saw of a case.
-type siteOutcome struct {
-	gap      time.Duration // from the end of siteFault.begin to steady service; "make bench" has exact figures
-	unserved error
-	journals string
-}
-
-func (o siteOutcome) String() string {
-	if o.unserved != nil {
-		return fmt.Sprintf("NOT SERVED (%v)", o.unserved)
-	}
-	return fmt.Sprintf("served after %.1f s", o.gap.Seconds())
-}
-
-// runWeek fails where this build does not serve, unless a chore has also defeated all controls.
-func runWeek(t *testing.T, kind *siteKind, cases []siteCase, controls ...manager) {
+// runWeek runs the cases at one site for each manager, and judges those of this build.
+func runWeek(t *testing.T, kind *siteKind, cases []siteCase, tally *siteTally, controls ...manager) {
 	netlab.Require(t, netlab.Deploy)
 	binary(t)
 	t.Parallel()
@@ -69,21 +55,17 @@ func runWeek(t *testing.T, kind *siteKind, cases []siteCase, controls ...manager
 		})
 	}
 	sites.Wait()
-	for n, ours := range weeks[0] {
-		line, defeated := fmt.Sprintf("%s: %v: %v", kind.name, cases[n], ours), 0
-		for i, theirs := range weeks[1:] {
-			if n >= len(theirs) { // a site that has ended early has failed the test already
-				continue
-			}
-			if line += fmt.Sprintf("; %s %v", controls[i], theirs[n]); theirs[n].unserved != nil {
-				defeated++
+	for n, c := range cases {
+		r := siteResult{kind: kind, siteCase: c, controls: len(controls), seen: make(map[manager]siteOutcome)}
+		for i, by := range managers {
+			if n < len(weeks[i]) { // -run can leave a site out, and one that has ended early has failed the test already
+				r.seen[by] = weeks[i][n]
 			}
 		}
-		hopeless := cases[n].chore != noChore && defeated > 0 && defeated == len(controls)
-		if ours.unserved != nil && !hopeless {
-			t.Errorf("%s\n%s", line, ours.journals)
+		if err := tally.judge(r); err != nil {
+			t.Errorf("%v\n%v\n%s", r, err, r.seen[byRaftvip].journals)
 		} else {
-			t.Log(line)
+			t.Log(r)
 		}
 	}
 }
@@ -97,21 +79,29 @@ type week struct {
 // live runs a case, and leaves the site whole.
 func (w *week) live(c siteCase) (seen siteOutcome) {
 	began := time.Now()
-	if _, err := w.awaitSteady(0); err != nil {
-		return siteOutcome{unserved: fmt.Errorf("before the chore: %w", err)}
+	var settled time.Duration
+	if c.chore.isFree {
+		settled = steadyFor // a preemption is no cost of the chore
+	}
+	if _, err := w.awaitSteady(settled); err != nil {
+		return siteOutcome{unready: fmt.Errorf("before the chore: %w", err)}
 	}
 	worked := w.machine(c.on)
-	w.judging(c, c.chore.isHarmless(), func() {
-		c.chore.do(w, worked)
-		if _, err := w.awaitSteady(statusLag + 2*statusEvery); err != nil { // long enough for a false alarm
-			seen.unserved = fmt.Errorf("after the chore: %w", err)
-		}
+	seen.ofChore = w.costOf(c.chore.isFree, func() {
+		w.judging(c, c.chore.isHarmless(), func() {
+			c.chore.do(w, worked)
+			if _, err := w.awaitSteady(statusLag + 2*statusEvery); err != nil { // long enough for a false alarm
+				seen.unready = fmt.Errorf("after the chore: %w", err)
+			}
+		})
 	})
 	if w.kind.inCloud {
 		time.Sleep(lateRequests)
 	}
-	if seen.unserved == nil {
-		w.judging(c, false, func() { seen = w.suffer(c.fault) })
+	if seen.unready == nil {
+		seen.ofFault = w.costOf(c.fault.isCompared, func() {
+			w.judging(c, false, func() { seen.siteFailover = w.suffer(c.fault) })
+		})
 	}
 	for _, m := range w.pair {
 		seen.journals += w.run(m, fmt.Sprintf("journalctl --no-pager -o short-precise -n 80 --since @%d -u 'raftvip*' -u keepalived", began.Unix()))
@@ -151,17 +141,54 @@ func (w *week) judging(c siteCase, harmless bool, step func()) {
 	}
 }
 
-// suffer applies a fault, and repairs it.
-func (w *week) suffer(fault *siteFault) (seen siteOutcome) {
-	failed := w.first
-	fault.begin(w.site)
-	seen.gap, seen.unserved = w.awaitSteady(steadyFor)
-	w.first = failed
-	fault.repair(w.site)
-	if _, err := w.awaitSteady(steadyFor); err != nil && seen.unserved == nil {
-		seen.unserved = fmt.Errorf("after the repair: %w", err)
+// costOf runs a step, and returns what a client lost meanwhile if that is wanted, or nil.
+func (w *week) costOf(wanted bool, step func()) *siteCost {
+	if !wanted {
+		step()
+		return nil
 	}
+	control := netlab.StartControl(0)
+	defer control.Stop()
+	var mu sync.Mutex
+	answers := []siteAnswer{{by: w.first}} // the step can be faster than the first request
+	began := time.Now()
+	stop := repeatUntil(requestEvery, func() {
+		at := time.Since(began)
+		m, err := w.servedBy("/local")
+		mu.Lock()
+		defer mu.Unlock()
+		answers = append(answers, siteAnswer{requestResult{at, err}, m})
+	})
+	defer stop() // if the step ends the test
+	step()
+	stop()
+	return costOfAnswers(answers, control.Max())
+}
+
+// suffer applies a fault, and repairs it.
+func (w *week) suffer(fault *siteFault) (seen siteFailover) {
+	failed, lasts := w.machine(fault.of), steadyFor
+	if fault.isCompared && w.kind.inCloud {
+		lasts += cloudDelay // a needless move must have time to show
+	}
+	fault.begin(w, failed)
+	if seen.gap, seen.unserved = w.awaitSteady(lasts); seen.unserved != nil {
+		seen.alarmed = w.allRaiseAlarm()
+	}
+	fault.repair(w, failed)
+	_, seen.unrepaired = w.awaitSteady(lasts)
 	return seen
+}
+
+// allRaiseAlarm reports whether the status of every daemon shows a fault.
+func (w *week) allRaiseAlarm() bool {
+	for _, m := range w.daemons() {
+		st, err := askDaemon[api.Status](w.ctx, m, api.PathStatus)
+		if err != nil || !slices.Contains([]api.HealthState{api.Degraded, api.Outage}, st.Health.State) {
+			return false
+		}
+	}
+	return true
 }
 
 // awaitSteady waits until one machine has served all requests for a time, and makes it week.first.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
@@ -12,7 +13,9 @@ import (
 type chore struct {
 	name                  string
 	editsFile, interrupts bool
-	do                    func(*week, *netlab.Machine)
+	// isFree means that the chore itself may cost no more than under keepalived.
+	isFree bool
+	do     func(*week, *netlab.Machine)
 	// end, if not nil, follows the repair of the fault.
 	end func(*week, *netlab.Machine)
 }
@@ -21,13 +24,16 @@ var (
 	noChore         = &chore{name: "no chore", do: byShell(":")}
 	restartJournald = &chore{name: "journald restarts", do: byShell("systemctl stop systemd-journald && systemctl start systemd-journald"), end: (*week).wantLogged}
 	restartNetwork  = &chore{name: "the network restarts", interrupts: true, do: (*week).restartNetwork}
+	restartFirewall = &chore{name: "the firewall restarts", do: byShell("systemctl start nftables && systemctl restart nftables")}
+	restartSwitch   = &chore{name: "the clients' switch restarts", interrupts: true, do: (*week).restartSwitch}
+	runDoctor       = &chore{name: "doctor runs", isFree: true, do: (*week).runDoctor}
+	removeLAN       = removing("a LAN", furtherLAN)
 	addInstance     = adding("an instance", furtherInstance)
 	addLAN          = adding("a LAN", furtherLAN)
 )
 
 var chores = []*chore{
-	noChore, restartJournald, restartNetwork,
-	{name: "the firewall restarts", do: byShell("systemctl start nftables && systemctl restart nftables")},
+	noChore, restartJournald, restartNetwork, restartFirewall, restartSwitch, runDoctor,
 	{name: "the service's package is reinstalled", interrupts: true, do: (*week).reinstallService},
 	{name: "/tmp is emptied", do: byShell("find /tmp /var/tmp -mindepth 1 -delete")},
 	{name: "a new host name", do: byShell("echo $(hostname)x >/etc/hostname && hostname -F /etc/hostname")},
@@ -38,7 +44,7 @@ var chores = []*chore{
 	}},
 	addInstance, removing("an instance", furtherInstance),
 	adding("an address", furtherAddress), removing("an address", furtherAddress),
-	addLAN, removing("a LAN", furtherLAN),
+	addLAN, removeLAN,
 	adding("a check", furtherCheck), removing("a check", furtherCheck),
 }
 
@@ -63,6 +69,30 @@ func (w *week) restartNetwork(m *netlab.Machine) {
 	w.run(m, fmt.Sprintf("ip address flush dev eth0 && ip link set eth0 down && sleep 2 && ip link set eth0 up && "+
 		"ip address add %v/24 dev eth0 && ip address add %v/64 dev eth0 nodad", m.Host.Addr4(netlab.Front), m.Host.Addr6(netlab.Front)))
 	w.connect(m)
+}
+
+// switchRestartTakes is long enough for the daemons to connect over another LAN.
+const switchRestartTakes = 15 * time.Second
+
+// restartSwitch takes the carrier from every machine on the clients' LAN, including the gateway.
+func (w *week) restartSwitch(*netlab.Machine) {
+	hosts := append(w.lab.Nodes(), w.lab.Clients()...)
+	for _, h := range hosts {
+		must(w.t, w.lab.LinkDown(h, netlab.Front))
+	}
+	time.Sleep(switchRestartTakes)
+	for _, h := range hosts {
+		must(w.t, w.lab.LinkUp(h, netlab.Front))
+	}
+}
+
+func (w *week) runDoctor(m *netlab.Machine) {
+	if w.unitOf(m) != "raftvip" {
+		return
+	}
+	if _, err := m.Must(w.ctx, "raftvip doctor"); err != nil {
+		w.complain("%v", err)
+	}
 }
 
 // reinstallService does what dpkg does, since the lab has no archive: it replaces the files and runs the package's scripts.
@@ -143,21 +173,58 @@ func (w *week) reloadWith(edit func(*vrrpFile), machines ...*netlab.Machine) {
 	}
 }
 
-// A siteFault happens to the serving node, week.first.
+// A siteFault happens to one machine.
 type siteFault struct {
-	name          string
-	begin, repair func(*site)
+	name string
+	of   role
+	// isCompared means that the fault and its repair may cost no more than under keepalived.
+	isCompared    bool
+	begin, repair func(*week, *netlab.Machine)
 }
 
 var (
-	deadService = &siteFault{"its service dies", (*site).crashService, onService("restart")}
-	powerLoss   = &siteFault{"power loss", (*site).losePower, powerFirstOn}
-	pulledCable = &siteFault{"cable", func(s *site) { must(s.t, s.lab.LinkDown(s.first.Host, netlab.Front)) }, func(s *site) { must(s.t, s.lab.LinkUp(s.first.Host, netlab.Front)) }}
+	deadService = &siteFault{name: "its service dies", of: theOwner,
+		begin:  func(w *week, _ *netlab.Machine) { w.crashService() },
+		repair: func(w *week, m *netlab.Machine) { w.run(m, "systemctl restart "+w.kind.service()) }}
+	powerLoss = &siteFault{name: "power loss", of: theOwner,
+		begin: func(w *week, m *netlab.Machine) { must(w.t, m.LosePower()) }, repair: (*week).boot}
+	cleanReboot = &siteFault{name: "reboot", of: theOwner,
+		begin: func(w *week, m *netlab.Machine) { must(w.t, m.Shutdown(w.ctx)) }, repair: (*week).boot}
+	pulledCable = cableFault("cable", netlab.Front)
+	secondCable = cableFault("second cable", netlab.Peer).compared()
+	// deadPort shows on which LAN the heartbeats travel. No draw has it.
+	deadPort = &siteFault{name: "its switch port stops forwarding", of: theOwner, isCompared: true,
+		begin:  func(w *week, m *netlab.Machine) { must(w.t, w.lab.Isolate(m.Host, netlab.Front)) },
+		repair: func(w *week, _ *netlab.Machine) { must(w.t, w.lab.Heal()) }}
 
-	siteFaults = []*siteFault{
-		deadService, powerLoss, pulledCable,
-		{"reboot", func(s *site) { must(s.t, s.first.Shutdown(s.ctx)) }, powerFirstOn},
-	}
+	standbysCable, standbysSecondCable = pulledCable.ofStandby(), secondCable.ofStandby()
+	standbysReboot, standbysPowerLoss  = cleanReboot.ofStandby(), powerLoss.ofStandby()
+
+	// siteFaults follow a chore that the seed draws.
+	siteFaults = []*siteFault{deadService, powerLoss, pulledCable, cleanReboot}
 )
 
-func powerFirstOn(s *site) { s.powerOn(s.first) }
+// plainFaults returns the faults that a site meets without a chore.
+func (k *siteKind) plainFaults() []*siteFault {
+	faults := []*siteFault{standbysCable, standbysReboot, standbysPowerLoss}
+	if k.lab.PeerNetwork {
+		faults = append(faults, standbysSecondCable, secondCable)
+	}
+	return faults
+}
+
+func cableFault(name string, card netlab.Network) *siteFault {
+	return &siteFault{name: name, of: theOwner,
+		begin:  func(w *week, m *netlab.Machine) { must(w.t, w.lab.LinkDown(m.Host, card)) },
+		repair: func(w *week, m *netlab.Machine) { must(w.t, w.lab.LinkUp(m.Host, card)) }}
+}
+
+func (f siteFault) compared() *siteFault {
+	f.isCompared = true
+	return &f
+}
+
+func (f siteFault) ofStandby() *siteFault {
+	f.name, f.of = "the standby's "+f.name, theStandby
+	return f.compared()
+}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A siteCase is a chore on one machine, and then a fault of the node that serves.
+// A siteCase is a chore on one machine, and then a fault.
 type siteCase struct {
 	chore *chore
 	on    role
@@ -22,7 +22,11 @@ func (c siteCase) String() string {
 func pastOutages() map[*siteKind][]siteCase {
 	return map[*siteKind][]siteCase{
 		backendsSite:     {{noChore, theOwner, powerLoss}},
-		routersSite:      {{noChore, theOwner, powerLoss}},
+		routersSite:      {{noChore, theOwner, powerLoss}, {removeLAN, theStandby, pulledCable}},
+		hostNamesSite:    {{noChore, theOwner, pulledCable}},
+		peersSite:        {{restartSwitch, theOwner, deadPort}, {restartSwitch, theOwner, pulledCable.compared()}},
+		largeTablesSite:  {{runDoctor, theOwner, deadService}, {idleWhile, theOwner, powerLoss}},
+		privateCloudSite: {{noChore, theOwner, standbysSecondCable}},
 		twoLANsSite:      {{restartNetwork, theStandby, pulledCable}},
 		haproxyGuideSite: {{addInstance, theStandby, deadService}, {addLAN, theStandby, deadService}, {restartJournald, theStandby, powerLoss}},
 	}
@@ -48,10 +52,25 @@ func drawCases(seed uint64) map[*siteKind][]siteCase {
 			}
 		}
 	}
+	for _, k := range siteKinds {
+		for _, f := range k.plainFaults() {
+			if plain := (siteCase{noChore, theOwner, f}); !slices.Contains(cases[k], plain) {
+				cases[k] = append(cases[k], plain)
+			}
+		}
+	}
 	return cases
 }
 
-func (c *chore) suits(k *siteKind) bool { return k.hasFile() || !c.editsFile }
+func (c *chore) suits(k *siteKind) bool {
+	switch c {
+	case restartSwitch:
+		return !k.inCloud
+	case restartFirewall: // it would empty the tables
+		return !k.hasLargeTables
+	}
+	return k.hasFile() || !c.editsFile
+}
 
 func shuffledWhere[T any](random *rand.Rand, all []T, keep func(T) bool) (out []T) {
 	for _, i := range random.Perm(len(all)) {
@@ -77,7 +96,7 @@ func TestEveryDrawOfSitesCoversTheTable(t *testing.T) {
 		var all []siteCase
 		for _, k := range siteKinds {
 			all = append(all, cases[k]...)
-			for _, f := range siteFaults {
+			for _, f := range slices.Concat(siteFaults, k.plainFaults()) {
 				if countCases(cases[k], func(c siteCase) bool { return c.fault == f && c.chore.suits(k) }) == 0 {
 					t.Errorf("seed %d: %s never meets %s", seed, k.name, f.name)
 				}

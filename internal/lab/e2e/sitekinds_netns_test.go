@@ -27,7 +27,12 @@ type siteKind struct {
 	// migrates names the only machine that has left keepalived, or is "".
 	migrates string
 
-	inCloud, hasBackends, hasRegister bool
+	// joinsByName and listsPeers form the site with host names: by "join lb1", or by "peers" in the files.
+	joinsByName, listsPeers bool
+	// hasPrivateBackend puts a backend on the second LAN. keepalived advertises there too.
+	hasPrivateBackend bool
+
+	inCloud, hasBackends, hasRegister, hasLargeTables bool
 }
 
 var (
@@ -41,7 +46,7 @@ var (
 	backendsSite     = &siteKind{name: "backends on the balancers", inCloud: true, hasBackends: true,
 		flags: "--vip 192.0.2.10/24 --service nginx --cloud aws --check " + dayCheck,
 		file: func(int) vrrpFile {
-			return guideFile(0).with(func(f *vrrpFile) { f.check = "/usr/bin/curl -fsS -o /dev/null --max-time 1 " + dayCheck })
+			return guideFile(0).with(func(f *vrrpFile) { f.check = curlCheck })
 		}}
 	twoLANsSite = &siteKind{name: "a sync group on two LANs", addresses: []netip.Addr{documentedVIP, insideVIP}, lab: netlab.Options{Nodes: 3, PeerNetwork: true},
 		file: guideWith(func(f *vrrpFile) {
@@ -50,11 +55,23 @@ var (
 		})}
 	routersSite = &siteKind{name: "routers with one outside address", lab: netlab.Options{Nodes: 3, PeerNetwork: true},
 		addresses: []netip.Addr{documentedVIP, insideVIP}, network: "ip address flush dev eth0 scope global",
-		hosts: func(h *netlab.Host) netip.Addr { return h.Addr4(netlab.Peer) },
+		hosts: onSecondLAN,
 		file: guideWith(func(f *vrrpFile) {
 			f.instances[0] = vrrpInstance{"MAIN", 51, "eth1", "10.98.0.1/24\n192.0.2.10/24 dev eth0", "virtual_routes {\ndefault via 192.0.2.201 dev eth0\n}"}
 		})}
+	hostNamesSite = &siteKind{name: "two cards, joined by name", lab: netlab.Options{PeerNetwork: true}, hosts: onSecondLAN, joinsByName: true,
+		flags: quickFlags, file: guideFile}
+	peersSite        = &siteKind{name: "two cards, peers by name", lab: netlab.Options{PeerNetwork: true}, hosts: onSecondLAN, listsPeers: true, file: guideFile}
+	privateCloudSite = &siteKind{name: "a cloud with a private network", lab: netlab.Options{Nodes: 3, PeerNetwork: true}, inCloud: true, hasPrivateBackend: true,
+		flags: quickFlags + " --cloud aws --advertise 10.98.0.11 --check " + dayCheck,
+		file: guideWith(func(f *vrrpFile) {
+			f.check, f.instances[0] = curlCheck, vrrpInstance{"MAIN", 51, "eth1", "192.0.2.10/24 dev eth0", ""}
+		})}
 )
+
+const curlCheck = "/usr/bin/curl -fsS -o /dev/null --max-time 1 " + dayCheck
+
+func onSecondLAN(h *netlab.Host) netip.Addr { return h.Addr4(netlab.Peer) }
 
 var siteKinds = []*siteKind{
 	{name: "quick start", flags: quickFlags, file: guideFile},
@@ -72,6 +89,7 @@ var siteKinds = []*siteKind{
 	{name: "a register", hasRegister: true, file: guideFile},
 	{name: "the standby has migrated", migrates: "lb2", file: guideFile},
 	{name: "the owner has migrated", migrates: "lb1", file: guideFile},
+	hostNamesSite, peersSite, privateCloudSite, largeTablesSite,
 }
 
 // hasFile reports whether raftvip reads the site's file.
@@ -82,6 +100,14 @@ func (k *siteKind) service() string {
 		return "nginx"
 	}
 	return "haproxy"
+}
+
+// advertsOn returns the network of keepalived's unicast advertisements in a cloud.
+func (k *siteKind) advertsOn() netlab.Network {
+	if k.hasPrivateBackend {
+		return netlab.Peer
+	}
+	return netlab.Front
 }
 
 // A vrrpFile is a file in keepalived's language. All instances track the same scripts.
@@ -131,15 +157,25 @@ func (f vrrpFile) String() string {
 }
 
 const (
-	namingHAProxy = `global
+	haproxyHead = `global
     nbthread 1
     maxconn 100
 frontend web
     mode http
     timeout client 5s
-    bind :::%d v4v6
-    http-request return status 200 content-type text/plain string %s
+    bind %s
 `
+	namingHAProxy = haproxyHead + "    http-request return status 200 content-type text/plain string %s\n"
+	// forwardingHAProxy gives its name to a backend with echoingHAProxy, so an answer needs both machines.
+	forwardingHAProxy = haproxyHead + `    http-request set-header Balancer %s
+    default_backend private
+backend private
+    mode http
+    timeout connect 1s
+    timeout server 5s
+    server only %v:80
+`
+	echoingHAProxy = haproxyHead + "    http-request return status 200 content-type text/plain lf-string %%[req.hdr(Balancer)]\n"
 	// crossingNginx sends the node's own check and some clients to the backend on its peer, as ip_hash does on one of two nodes.
 	crossingNginx = `pid /run/nginx.pid;
 events {}
@@ -154,20 +190,36 @@ http {
 `
 )
 
-// startServer starts the web server of a machine. Nothing restarts it.
+// webSocket is HAProxy's socket for clients.
+const webSocket = ":::80 v4v6"
+
+// startServer starts the web server of a machine.
 func (w *week) startServer(m *netlab.Machine) {
-	port := 80
-	if w.kind.hasBackends {
-		port = 8080
+	switch {
+	case w.kind.hasLargeTables:
+		w.startBusyServer(m)
+	case w.kind.hasBackends:
 		must(w.t, m.WriteFile(nginxServer.path, fmt.Sprintf(crossingNginx, w.peerOf(m).Host.Addr4(netlab.Front)), 0o644))
+		w.startHAProxy(m, fmt.Sprintf(namingHAProxy, ":::8080 v4v6", m.Name), "nginx")
+	case w.kind.hasPrivateBackend:
+		w.startHAProxy(m, fmt.Sprintf(forwardingHAProxy, webSocket, m.Name, onSecondLAN(w.lab.Node(2))))
+	default:
+		w.startHAProxy(m, fmt.Sprintf(namingHAProxy, webSocket, m.Name))
 	}
-	must(w.t, m.WriteFile(haproxyServer.path, fmt.Sprintf(namingHAProxy, port, m.Name), 0o644))
+}
+
+// startHAProxy starts HAProxy with a file, and further units. Nothing restarts HAProxy.
+func (w *week) startHAProxy(m *netlab.Machine, file string, units ...string) {
+	must(w.t, m.WriteFile(haproxyServer.path, file, 0o644))
 	must(w.t, m.WriteFile("/etc/systemd/system/haproxy.service.d/lab.conf", "[Service]\nRestart=no\n", 0o644))
-	w.run(m, "systemctl enable --quiet --now haproxy "+w.kind.service())
+	w.run(m, "systemctl enable --quiet --now haproxy "+strings.Join(units, " "))
 }
 
 // setUp forms the site with an operator's commands.
 func (w *week) setUp(s *site) {
+	if w.kind.hasPrivateBackend {
+		w.startHAProxy(s.machines[2], fmt.Sprintf(echoingHAProxy, webSocket))
+	}
 	for _, m := range s.pair {
 		w.startServer(m)
 		w.prepare(m)
@@ -198,14 +250,25 @@ func (w *week) prepare(m *netlab.Machine) {
 func (w *week) form() {
 	for _, m := range w.pair {
 		// The lab's machines are containers, in which the guard uses tcx only if it is told where to pin.
-		head := strings.TrimSuffix(w.run(m, "cat "+ownFile), "raft {\n}\n") + "raft {\nguard_pin_dir /sys/fs/bpf/raftvip\n}\n"
+		raft := "guard_pin_dir /sys/fs/bpf/raftvip\n"
+		if w.kind.listsPeers {
+			raft += "peers lb1 lb2\nsecret_file " + peersSecret + "\n"
+		}
+		head := strings.TrimSuffix(w.run(m, "cat "+ownFile), "raft {\n}\n") + "raft {\n" + raft + "}\n"
 		if w.kind.hasFile() {
 			head += "include " + keepalivedFile + "\n"
 			w.writeFile(m, unedited)
 		}
 		must(w.t, m.WriteFile(ownFile, head, 0o640))
 	}
-	w.found(w.pair, w.kind.flags)
+	switch {
+	case w.kind.listsPeers:
+		w.startPeers()
+	case w.kind.joinsByName:
+		w.joinByName()
+	default:
+		w.found(w.pair, w.kind.flags)
+	}
 	w.prints(w.pair[0], "raftvip status --verbose", "bpf-tcx")
 	if w.kind.hasRegister {
 		server := get[*netlab.SSHD](w.t)(w.lab.StartSSHD(w.ctx, w.lab.Client(1)))
@@ -215,6 +278,24 @@ func (w *week) form() {
 		}
 		w.run(w.pair[0], "raftvip tiebreak set "+server.Location)
 	}
+}
+
+// joinByName types the commands of the README.
+func (w *week) joinByName() {
+	ticket := get[Ticket](w.t)(TicketFrom(w.run(w.pair[0], "raftvip init --now "+w.kind.flags)))
+	w.run(w.pair[1], "echo "+ticket.Token+" | raftvip join lb1 --token-file - --now")
+	w.waitVoters(w.pair[0], "raftvip", len(w.pair))
+}
+
+const peersSecret = "/etc/raftvip/secret"
+
+func (w *week) startPeers() {
+	w.run(w.pair[0], "raftvip secret new "+peersSecret)
+	must(w.t, w.pair[1].Install(w.pair[0].Path(peersSecret), peersSecret, 0o600))
+	for _, m := range w.pair {
+		w.run(m, "systemctl enable --quiet --now --no-block raftvip")
+	}
+	w.waitVoters(w.pair[0], "raftvip", len(w.pair))
 }
 
 func (w *week) migrateOne() {
@@ -247,7 +328,7 @@ func (w *week) recipe() recipe {
 		keepalived: func(s *site, machine int) string {
 			file := w.kind.file(machine)
 			if w.kind.inCloud {
-				file.instances[0].lines = keepalivedInCloud(s, machine)
+				file.instances[0].lines = keepalivedInCloud(s, machine, w.kind.advertsOn())
 			}
 			return file.String()
 		},

@@ -5,6 +5,8 @@ package e2e
 import (
 	"cmp"
 	"os"
+	"regexp"
+	"slices"
 	"strconv"
 	"testing"
 )
@@ -18,10 +20,14 @@ func TestSitesFailOver(t *testing.T) {
 
 func TestSitesOfPastOutages(t *testing.T) { runSites(t, pastOutages()) }
 
+// runSites runs the cases that RAFTVIP_SITE_CASES matches. That pattern sees "SITE: CASE", as in the results.
 func runSites(t *testing.T, cases map[*siteKind][]siteCase) {
+	wanted, tally := get[*regexp.Regexp](t)(regexp.Compile(os.Getenv("RAFTVIP_SITE_CASES"))), new(siteTally)
+	t.Cleanup(func() { t.Log(tally) }) // after the parallel sites
 	for _, k := range siteKinds {
-		if len(cases[k]) > 0 {
-			t.Run(k.name, func(t *testing.T) { runWeek(t, k, cases[k], byKeepalived, byPrevious) })
+		due := slices.DeleteFunc(cases[k], func(c siteCase) bool { return !wanted.MatchString(k.name + ": " + c.String()) })
+		if len(due) > 0 {
+			t.Run(k.name, func(t *testing.T) { runWeek(t, k, due, tally, byKeepalived, byPrevious) })
 		}
 	}
 }
