@@ -183,6 +183,34 @@ func limitRate() func(netip.AddrPort) bool {
 	}
 }
 
+// Both firewalls open the ports only at the virtual address. The owner's bans a host for its fifth knock elsewhere.
+func TestComparisonOfFirewallsCausesNoBan(t *testing.T) {
+	for _, ports := range [][]uint16{{443}, {443, 444, 445, 446, 447, 448}} {
+		withServedPair(t, nil, func(t *testing.T, p servedPair) {
+			var closed atomic.Int32
+			p.first.Units.Filter(func(to netip.AddrPort) bool {
+				if to.Addr() != daemontest.VIP {
+					closed.Add(1)
+				}
+				return to.Addr() == daemontest.VIP && closed.Load() < 5
+			})
+			p.second.Units.Filter(func(to netip.AddrPort) bool { return to.Port() == 80 })
+			listen := func(ports ...uint16) {
+				p.first.Units.Listen(haproxy, ports...)
+				p.second.Units.Listen(haproxy, ports...)
+				p.staysHealthy(45 * time.Second)
+			}
+			for range 3 { // the plan loses the knocks, as at a restart of the service
+				listen(ports...)
+				listen()
+			}
+			if closed.Load() == 0 {
+				t.Error("the standby has not compared the firewalls")
+			}
+		})
+	}
+}
+
 func TestFirewallsCauseNoFalseAlarm(t *testing.T) {
 	for name, tt := range testutil.SampleNamed(map[string]struct {
 		firewall func(netip.AddrPort) bool

@@ -102,10 +102,10 @@ func (k *Knocker) Run(ctx context.Context) {
 		tasks := plan(v, k.verified)
 		k.rest(tasks)
 		began := time.Now()
-		sent := k.round(ctx, v, tasks)
+		sent := k.round(ctx, v, k.unfinished(tasks))
 		k.publish(tasks)
 		select {
-		case <-time.After(k.pause(tasks)):
+		case <-time.After(k.pause(k.unfinished(tasks))):
 		case port := <-k.forget:
 			maps.DeleteFunc(k.records, func(t target, _ record) bool { return t.port == port })
 			k.accepted = append(k.accepted, port)
@@ -118,6 +118,11 @@ func (k *Knocker) Run(ctx context.Context) {
 			_ = wait.Sleep(ctx, early) // the loop tests ctx
 		}
 	}
+}
+
+// unfinished leaves out the comparisons that have their result. More misses could get this node banned.
+func (k *Knocker) unfinished(tasks []task) []task {
+	return slices.DeleteFunc(slices.Clone(tasks), func(t task) bool { return t.compares && k.records[t.target].endsComparison() })
 }
 
 // pause returns the time until the next knock or plan. A silent node returns with an unchanged report, which wakes nobody.

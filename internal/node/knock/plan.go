@@ -20,6 +20,8 @@ const (
 	ownerEvery, standbyEvery = 2 * time.Second, 10 * time.Second
 	// maxTargets limits the ports that one node tests.
 	maxTargets = 64
+	// maxCompared limits the ports of a member that are only compared. Each can miss twice, and a firewall may ban a host for five misses.
+	maxCompared = 2
 	// freshReport is the age up to which a report shows that its node runs. A dead node is another problem.
 	freshReport = 2 * time.Second
 )
@@ -51,6 +53,8 @@ type task struct {
 	every time.Duration
 	// rank orders the tasks if there are too many: each port comes before the second address of any.
 	rank int
+	// compares marks a knock that only compares two firewalls.
+	compares bool
 }
 
 // plan returns what this node should knock on. The hosts come from the replicated state, and never from a report.
@@ -75,7 +79,7 @@ func plan(v View, verified func(target) bool) (tasks []task) {
 					tasks = append(tasks, onOwner(node, port, served(instances, peer), verified)...)
 					// Only the same knock in return tells a forgotten rule from firewalls that are alike.
 					if findsUnanswered(peer, v.Self, port.Number) {
-						tasks = append(tasks, atOwnAddress(node, port, standbyEvery)...)
+						tasks = append(tasks, comparison(node, port)...)
 					}
 				case self.Owning:
 					tasks = append(tasks, atOwnAddress(node, port, standbyEvery)...)
@@ -129,7 +133,7 @@ func onOwner(owner state.NodeRecord, port service.Port, addresses []netip.Addr, 
 	for _, ip := range addresses {
 		if port.Covers(ip) {
 			at := target{owner.ID, ip.String(), port.Number, true}
-			tasks, reached = append(tasks, task{at, ownerEvery, len(tasks)}), reached || verified(at)
+			tasks, reached = append(tasks, task{target: at, every: ownerEvery, rank: len(tasks)}), reached || verified(at)
 		}
 	}
 	if reached || len(tasks) == 0 {
@@ -150,6 +154,15 @@ func atOwnAddress(node state.NodeRecord, port service.Port, every time.Duration)
 	return []task{{target: target{node.ID, host, port.Number, false}, every: every}}
 }
 
+// comparison ranks last, so that a regular knock on the same target takes its place.
+func comparison(node state.NodeRecord, port service.Port) []task {
+	tasks := atOwnAddress(node, port, standbyEvery)
+	for i := range tasks {
+		tasks[i].compares, tasks[i].rank = true, maxTargets
+	}
+	return tasks
+}
+
 func hostOf(node state.NodeRecord) string {
 	host, _, _ := net.SplitHostPort(node.Address) // the state has validated it
 	return host
@@ -160,9 +173,15 @@ func bounded(tasks []task) (kept []task) {
 	slices.SortFunc(tasks, func(a, b task) int {
 		return cmp.Or(a.rank-b.rank, cmp.Compare(a.every, b.every), cmp.Compare(a.port, b.port), cmp.Compare(a.host, b.host), cmp.Compare(a.node, b.node))
 	})
+	compared := make(map[string]int) // by node
 	for _, t := range tasks {
-		if len(kept) < maxTargets && !slices.ContainsFunc(kept, func(o task) bool { return o.target == t.target }) {
-			kept = append(kept, t)
+		full := len(kept) == maxTargets || t.compares && compared[t.node] == maxCompared
+		if full || slices.ContainsFunc(kept, func(o task) bool { return o.target == t.target }) {
+			continue
+		}
+		kept = append(kept, t)
+		if t.compares {
+			compared[t.node]++
 		}
 	}
 	rounds := time.Duration((len(kept) + atOnce - 1) / atOnce)

@@ -32,6 +32,8 @@ type record struct {
 	limited, stopped bool
 	// onlyVirtual is set for a member's own address that has never answered, if a virtual one has answered there since.
 	onlyVirtual bool
+	// neverOpen is set from the second miss until the first answer, and outlasts a rest.
+	neverOpen bool
 	// last is the result of the latest knock, which was at a time. It is "" if there has been none since the
 	// target was planned, or if obstacle has prevented it.
 	last     tcpport.Answer
@@ -56,6 +58,7 @@ func (r record) step(answer tcpport.Answer, obstacle error, at time.Time) record
 	default:
 		r.stopped, r.misses = true, maxMisses
 	}
+	r.neverOpen = r.answers == 0 && (r.neverOpen || r.unanswered())
 	return r
 }
 
@@ -64,9 +67,12 @@ func (r record) onProbation() bool { return 0 < r.answers && r.answers < probati
 // unanswered allows for one knock that is lost in a move.
 func (r record) unanswered() bool { return r.obstacle == "" && r.answers == 0 && r.misses > 1 }
 
+// endsComparison reports whether a knock that only compares firewalls has missed twice.
+func (r record) endsComparison() bool { return r.neverOpen || r.misses > 1 }
+
 // resting returns the record of a target that is not planned now.
 func (r record) resting() record {
-	return record{answers: r.answers, limited: r.limited, stopped: r.stopped, onlyVirtual: r.onlyVirtual}
+	return record{answers: r.answers, limited: r.limited, stopped: r.stopped, onlyVirtual: r.onlyVirtual, neverOpen: r.neverOpen}
 }
 
 // due returns when the next knock should be sent. Regular ones are aligned, so that they wake the daemon together.
