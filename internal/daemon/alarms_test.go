@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 	"github.com/raftvip/raftvip/vip"
 )
@@ -43,6 +44,66 @@ func TestRollingRemovalIsHealthyAfterEachNode(t *testing.T) {
 					if st := all[first].Status(); len(st.Problems) > 0 || w.Owner(second) != nil {
 						t.Errorf("%v has the address, and status says %q", w.Owner(second), st.Warnings)
 					}
+				})
+			})
+		}
+	}
+}
+
+// old returns an instance with the second address.
+func old(lines string) string {
+	return "vrrp_instance OLD {\ninterface " + daemontest.Link + "\nvirtual_ipaddress {\n" + second.String() + "/24\n}\n" + lines + "\n}\n"
+}
+
+func TestStandbyWhoseFileHasLostAnInstanceIsDegradedForHooksOrRoutes(t *testing.T) {
+	const hook = "notify_stop /bin/true\nnotify_fault /bin/true"
+	checked := "vrrp_instance CHECKED {\ninterface " + daemontest.Link + "\nvirtual_ipaddress {\n192.0.2.77/24\n}\n" + tracks + "\n}\n"
+	for name, c := range testutil.SampleNamed(map[string]struct {
+		kept, removed string
+		degraded      bool
+	}{
+		"hooks":                      {removed: old(hook), degraded: true},
+		"routes":                     {removed: old("virtual_routes {\n198.51.100.0/24 dev " + daemontest.Link + "\n}"), degraded: true},
+		"a sync group's hooks":       {removed: old("") + "vrrp_sync_group G {\ngroup {\nOLD\n}\n" + hook + "\n}\n", degraded: true},
+		"a check before the hooks":   {kept: hook, removed: checked + old(hook), degraded: true},
+		"only a check, beside hooks": {kept: hook, removed: old(tracks)},
+	}) {
+		t.Run(name, func(t *testing.T) {
+			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+				file := func(priority int) string { return daemontest.File(priority, tracks, c.kept) }
+				all := startServed(w, file(150)+c.removed, file(100)+c.removed)
+				restartWith(all[1], file(100))
+				time.Sleep(5 * time.Second)
+				for _, m := range all {
+					if st := m.Status(); hasProblem(m, "file-lacks-instance") != c.degraded || (st.Health.State == api.Degraded) != c.degraded {
+						t.Errorf("%v says %v: %q", m, st.Health, st.Warnings)
+					}
+				}
+			})
+		})
+	}
+}
+
+// The manual tells a play to write all files before it reloads or restarts any node.
+func TestInstanceWithHooksIsRetiredOnceAllFilesAreWritten(t *testing.T) {
+	for name, apply := range map[string]func(*testing.T, *daemontest.Machine, string){
+		"restart": func(_ *testing.T, m *daemontest.Machine, text string) { restartWith(m, text) },
+		"reload":  func(t *testing.T, m *daemontest.Machine, text string) { mustReload(t, m, text) },
+	} {
+		for first, role := range []string{"owner", "standby"} {
+			t.Run(name+", first on the "+role, func(t *testing.T) {
+				testutil.Long(t)
+				daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+					files, hooked := []string{daemontest.File(150, tracks), daemontest.File(100, tracks)}, old("notify_fault /bin/true")
+					all := startServed(w, files[0]+hooked, files[1]+hooked)
+					for i, m := range all {
+						m.WriteConfig(files[i])
+					}
+					for _, i := range []int{first, 1 - first} {
+						apply(t, all[i], files[i])
+						w.AwaitHealthy(all...)
+					}
+					w.AwaitOwner(second, nil)
 				})
 			})
 		}
@@ -107,10 +168,9 @@ func TestPairWithAClosedPortSaysHowToMoveAService(t *testing.T) {
 }
 
 func TestOwnerWhoseFileHasLostAnInstanceIsDegraded(t *testing.T) {
-	routed := "vrrp_instance OLD {\ninterface " + daemontest.Link + "\nvirtual_ipaddress {\n" + second.String() + "/24\n}\n" +
-		"virtual_routes {\n198.51.100.0/24 dev " + daemontest.Link + "\n}\n}\n"
+	checked := old(tracks)
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
-		all := w.Start(daemontest.File(250)+routed, daemontest.File(100)+routed, daemontest.File(50)+routed)
+		all := startServed(w, daemontest.File(250)+checked, daemontest.File(100)+checked, daemontest.File(50)+checked)
 		// A rolling removal leaves the addresses on a node that still has the instance.
 		for i, priority := range []int{250, 100} {
 			restartWith(all[i], daemontest.File(priority))
@@ -119,7 +179,7 @@ func TestOwnerWhoseFileHasLostAnInstanceIsDegraded(t *testing.T) {
 		daemontest.Must[api.TransferResult](all[0], api.PathTransfer, api.TransferRequest{Node: "n1"})
 		time.Sleep(2 * time.Second)
 		if w.Owner(second) != all[0] || !hasProblem(all[2], "file-lacks-instance") {
-			t.Errorf("%v has the address without its route, and status says %q", w.Owner(second), all[2].Status().Health)
+			t.Errorf("%v has the address without its check, and status says %q", w.Owner(second), all[2].Status().Health)
 		}
 	})
 }

@@ -19,16 +19,17 @@ func (srv *Server) findLacks(found *verdict.List, s *state.State) {
 	for _, n := range s.SortedNodes() {
 		var lack health.Lack
 		var in []string
-		owns := false
+		removal := all[n.ID].Removal
 		for _, t := range groups {
-			if l := health.LackOf(s, n.ID, health.In(t.ID, all)); l.Instance != "" && !s.Drained(n, t.ID) {
+			l := health.LackOf(s, n.ID, health.In(t.ID, all))
+			// A rolling removal must be able to finish. But it may be a mistake, so a standby must still be able to serve.
+			retired := removal != nil && slices.Contains(removal.Instances, l.Instance)
+			harmless := retired && l.OnlyChecks && !all[n.ID].In(t.ID).Owning
+			if l.Instance != "" && !harmless && !s.Drained(n, t.ID) {
 				lack, in = l, append(in, t.Name)
-				owns = owns || all[n.ID].In(t.ID).Owning
 			}
 		}
-		// The removal may be a mistake, and an owner then serves the addresses without their routes or hooks.
-		removal := all[n.ID].Removal
-		if retired := removal != nil && slices.Contains(removal.Instances, lack.Instance); retired && !owns || len(in) == 0 {
+		if len(in) == 0 {
 			continue
 		}
 		p := found.Add(verdict.FileLacks, n.Name, "the file of %s lacks %s", n.Name, lack)

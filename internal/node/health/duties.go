@@ -21,6 +21,8 @@ type Duties struct {
 	// Instances names the first instances that have any of those, and File has the first of them. The names are the cluster's.
 	Instances []string `json:"instances,omitempty"`
 	File      string   `json:"file,omitempty"`
+	// Acting are those of Instances that have routes, or hooks apart from their sync group's. Version 0.7.0 omits it.
+	Acting []string `json:"acting,omitempty"`
 	// MasterDown and CheckCycle are those of policy.Node. Only the node itself needs the second.
 	MasterDown time.Duration `json:"master_down,omitempty"`
 	CheckCycle time.Duration `json:"-"`
@@ -52,6 +54,9 @@ func DutiesOf(file *config.Config, instances []state.Instance) (d Duties) {
 		if hasDuty := checks || hooks || routes; hasDuty && len(d.Instances) < keptDetails {
 			d.Instances = append(d.Instances, shared.Name)
 			d.File = filed[d.Instances[0]].Pos.File
+			if routes || hasStateHook(in.Hooks) {
+				d.Acting = append(d.Acting, shared.Name)
+			}
 		}
 		d.Checks, d.Routes = d.Checks || checks, d.Routes || routes
 		d.Hooks, d.MasterHook = d.Hooks || hooks, d.MasterHook || masterHook
@@ -70,7 +75,11 @@ func hooksOf(file *config.Config, in *config.Instance) (some, master bool) {
 		}
 	}
 	master = slices.ContainsFunc(all, func(h config.Hooks) bool { return h.Master != nil || h.Any != nil })
-	return master || slices.ContainsFunc(all, func(h config.Hooks) bool { return h.Backup != nil || h.Fault != nil }), master
+	return slices.ContainsFunc(all, hasStateHook), master
+}
+
+func hasStateHook(h config.Hooks) bool {
+	return h.Master != nil || h.Any != nil || h.Backup != nil || h.Fault != nil
 }
 
 // checkCycle returns the longest time that a script of the instance needs to change its state.
@@ -104,6 +113,8 @@ func (d Duties) Beyond(other Duties) string {
 type Lack struct {
 	Instance, Kinds string
 	Node, File      string // where the instance is
+	// OnlyChecks is set if the node could serve the instance's addresses all the same.
+	OnlyChecks bool
 }
 
 // String reads well after "lacks". It is "" for no lack.
@@ -114,7 +125,7 @@ func (l Lack) String() string {
 	return fmt.Sprintf("the %s that %s has for vrrp_instance %s", l.Kinds, l.Node, l.Instance)
 }
 
-// LackOf returns a lack of the node with that ID, or the zero Lack. The reports are those of one group.
+// LackOf returns a lack of the node with that ID, or the zero Lack. One of hooks or routes comes first. The reports are those of one group.
 func LackOf(s *state.State, id string, reports map[string]Seen) Lack {
 	own := reports[id]
 	if !own.Known || own.Check.Omitted > 0 || s.Nodes[id].Witness {
@@ -126,12 +137,25 @@ func LackOf(s *state.State, id string, reports map[string]Seen) Lack {
 			continue
 		}
 		theirs := reports[otherID].Duties
-		at := slices.IndexFunc(theirs.Instances, func(name string) bool {
-			return !slices.Contains(own.Duties.Instances, name) && !slices.ContainsFunc(own.Check.Instances, func(in check.InstanceReport) bool { return in.Name == name })
-		})
-		if first := found.Node == "" || other.Name < found.Node; at >= 0 && first {
-			found = Lack{Instance: display.Clean(theirs.Instances[at]), Kinds: theirs.Beyond(Duties{}), Node: other.Name, File: display.Clean(theirs.File)}
+		// This also finds a sync group's hooks, and needs no Acting.
+		lacksKind := theirs.Hooks && !own.Duties.Hooks || theirs.Routes && !own.Duties.Routes
+		for _, name := range theirs.Instances {
+			if slices.Contains(own.Duties.Instances, name) || slices.ContainsFunc(own.Check.Instances, func(in check.InstanceReport) bool { return in.Name == name }) {
+				continue
+			}
+			l := Lack{Instance: display.Clean(name), Kinds: theirs.Beyond(Duties{}), Node: other.Name, File: display.Clean(theirs.File)}
+			l.OnlyChecks = !lacksKind && !slices.Contains(theirs.Acting, name)
+			if found.Node == "" || l.precedes(found) {
+				found = l
+			}
 		}
 	}
 	return found
+}
+
+func (l Lack) precedes(other Lack) bool {
+	if l.OnlyChecks != other.OnlyChecks {
+		return other.OnlyChecks
+	}
+	return l.Node < other.Node
 }
