@@ -87,6 +87,12 @@ type Service struct {
 // IsCheck reports whether it is the URL of the cluster's check. No unit can have such a name.
 func (s Service) IsCheck() bool { return strings.Contains(s.Name, "://") }
 
+// ShowsAnswers reports whether it is a check that needs an answer of the application. One that only connects
+// also passes on a database that is not promoted yet.
+func (s Service) ShowsAnswers() bool {
+	return s.IsCheck() && !strings.HasPrefix(strings.ToLower(s.Name), "tcp://")
+}
+
 // Failed reports whether the service is down although nobody has asked for that.
 func (s Service) Failed() bool {
 	return s.State == ServiceDown && slices.Contains([]ServiceCause{ServiceCrashed, ServiceHung, ServiceFailed}, s.Cause)

@@ -54,7 +54,7 @@ type account struct {
 	unwatched []netip.Addr
 	// harmless means that nothing has happened for which an operator would have to act.
 	harmless bool
-	// checked means that the cluster has a --check, by which raftvip can know whether clients were served.
+	// checked means that the cluster has a --check of HTTP, by which raftvip can know whether clients were served.
 	checked bool
 }
 

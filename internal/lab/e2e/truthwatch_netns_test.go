@@ -113,7 +113,7 @@ func (w *truthWatch) sample(m *netlab.Machine) {
 	defer w.mu.Unlock()
 	w.verdicts[m.Name] = append(w.verdicts[m.Name], saidVerdict{period{asked, time.Since(w.began)}, st.Health})
 	for _, n := range st.Nodes {
-		w.checked = w.checked || slices.ContainsFunc(n.Services, api.Service.IsCheck)
+		w.checked = w.checked || slices.ContainsFunc(n.Services, api.Service.ShowsAnswers)
 	}
 }
 

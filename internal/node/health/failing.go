@@ -83,7 +83,7 @@ func (h GroupReport) lastWorked() (last policy.LastWorked) {
 			last.Note(f.Effect, s.Since.Add(-f.Unnoticed))
 		}
 	}
-	served := h.HasCheck() && api.AllPass(h.Services)
+	served := h.ChecksAnswers() && api.AllPass(h.Services)
 	for _, in := range h.Check.Instances {
 		for _, t := range in.Terms {
 			sideCheck := served && t.Kind == check.KindScript && !t.SelectsOwner
@@ -95,5 +95,7 @@ func (h GroupReport) lastWorked() (last policy.LastWorked) {
 	return last
 }
 
-// HasCheck reports whether the node runs the cluster's check, which shows whether it serves.
-func (h GroupReport) HasCheck() bool { return slices.ContainsFunc(h.Services, api.Service.IsCheck) }
+// ChecksAnswers reports whether the node runs a check of the cluster that shows whether it serves.
+func (h GroupReport) ChecksAnswers() bool {
+	return slices.ContainsFunc(h.Services, api.Service.ShowsAnswers)
+}

@@ -35,3 +35,14 @@ func TestEachSignalBecomesOneFailure(t *testing.T) {
 		t.Errorf("got %#v, want %#v", got, want)
 	}
 }
+
+func TestCheckOfAPortDoesNotClearAFailingScript(t *testing.T) {
+	passed := time.Now()
+	script := check.InstanceReport{Terms: []check.Term{{Kind: check.KindScript, Name: "ping", Known: true, LastPassed: passed}}}
+	for url, want := range map[string]time.Time{"https://127.0.0.1/": {}, "tcp://127.0.0.1:6379": passed} {
+		h := GroupReport{Check: check.Report{Instances: []check.InstanceReport{script}}, Services: []api.Service{{Name: url, State: api.ServiceUp}}}
+		if got := h.lastWorked().Barring; !got.Equal(want) {
+			t.Errorf("with %s, the failure dates from %v, want %v", url, got, want)
+		}
+	}
+}

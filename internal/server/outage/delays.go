@@ -24,8 +24,8 @@ type takeover struct {
 	lasting []cause.Delay
 	// endless is set if a hook may never end, so that only its end is worth a figure.
 	endless bool
-	// checked is set if the owner runs the cluster's check. Any time without service is then an outage, so the hooks
-	// get a figure only if hookFailed is set too.
+	// checked is set if the owner's check needs an answer of the application. Any time without service is then an outage,
+	// so the hooks get a figure only if hookFailed is set too.
 	checked, hookFailed bool
 }
 
@@ -90,7 +90,7 @@ func (r *recorder) followTakeover(t Group, reports map[string]health.Seen) bool 
 	if h := reports[owner.ID]; h.Age > policy.MaxReportAge && owner.ID != r.Self {
 		last.lasting = nil
 	} else {
-		last.checked = h.In(t.ID).HasCheck()
+		last.checked = h.In(t.ID).ChecksAnswers()
 		last.hookFailed = last.hookFailed || slices.ContainsFunc(h.MasterHooks, func(hook api.MasterHook) bool { return hook.Group == t.Name && hook.Result != "" })
 		lasting, endless := lastingIn(h.NodeReport, t)
 		r.outages.addDelays(last.observe(now, lasting, endless))

@@ -1,10 +1,14 @@
 package outage
 
 import (
-	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/policy/cause"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 func TestDelayLastsFromTheTakeoverToItsEnd(t *testing.T) {
@@ -44,5 +48,25 @@ func TestHookBesideACheckCountsOnlyIfItFailed(t *testing.T) {
 		if ended := last.observe(last.began.Add(20*time.Second), nil, false); (len(ended) > 0) != failed {
 			t.Errorf("failed is %v, and the delays are %+v", failed, ended)
 		}
+	}
+}
+
+// Redis accepts connections before notify_master has promoted it.
+func TestHookBesideACheckOfAPortKeepsItsBound(t *testing.T) {
+	for url, want := range map[string]time.Duration{"http://127.0.0.1/": 0, "tcp://127.0.0.1:6379": 20 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			cluster := &state.State{Nodes: map[string]state.NodeRecord{"2": {ID: "2", Name: "lb2"}}}
+			r := recorder{Source: Source{Self: "2", Cluster: func() *state.State { return cluster }}, outages: new(Log), takeovers: make(map[string]takeover)}
+			group := Group{ID: state.DefaultGroup, Name: "default", State: cluster, Last: state.Move{To: "lb2", At: time.Now(), Reason: "drill"}}
+			owner := health.Seen{Known: true}
+			owner.Services, owner.MasterHooks = []api.Service{{Name: url, State: api.ServiceUp}}, []api.MasterHook{{Group: group.Name}}
+			r.followTakeover(group, map[string]health.Seen{"2": owner})
+			time.Sleep(20 * time.Second)
+			owner.MasterHooks = nil
+			r.followTakeover(group, map[string]health.Seen{"2": owner})
+			if got := r.outages.WithDelays(group.Last).Reason; cause.Parse(got).Delays[cause.Hooks] != want {
+				t.Errorf("with %s: %q, want %v for the hooks", url, got, want)
+			}
+		})
 	}
 }
