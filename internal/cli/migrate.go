@@ -46,9 +46,12 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 			if err := requireRoot(); err != nil {
 				return err
 			}
+			// The service's PATH is meant for its scripts, and can lack systemctl or the programs that it runs.
+			cmd.SetContext(systemctl.KeepEnvironment(cmd.Context()))
 			if err := adoptServiceEnvironment(cmd.Context()); err != nil {
 				return err
 			}
+			warnOfLiteralPath(cmd.ErrOrStderr())
 			// The operator's ssh session may use an address that is about to move.
 			signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
 			m := newMigration(cmd, g, &n, o)

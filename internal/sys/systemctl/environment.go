@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 )
@@ -33,7 +34,7 @@ func environmentOf(properties, ifMissing string) (env []string, _ error) {
 			}
 		case name == "EnvironmentFiles":
 			path, _, _ := strings.Cut(value, " (ignore_errors=")
-			files = append(files, path)
+			files = append(files, matching(path)...)
 		case line == "LoadState=not-found":
 			files = append(files, ifMissing)
 		}
@@ -48,6 +49,15 @@ func environmentOf(properties, ifMissing string) (env []string, _ error) {
 		}
 	}
 	return env, nil
+}
+
+// matching returns the files that an EnvironmentFile= names. It may have wildcards.
+func matching(pattern string) []string {
+	paths, err := filepath.Glob(pattern)
+	if err != nil { // glob(3) takes such a pattern literally
+		return []string{pattern}
+	}
+	return paths
 }
 
 const doubleQuoted = `"(?:[^"\\]|\\.)*"`

@@ -17,8 +17,9 @@ E=one\
 line
 F=
 `, 0o600)
+	wildcard := "EnvironmentFiles=" + filepath.Dir(file) + "/def* (ignore_errors=no)"
 	want := []string{"PATH=/bin", "A=a $b", "B=two words", `C=a "b" \n`, `D=\$`, "E=oneline", "F="}
-	for _, unit := range []string{"LoadState=not-found", "EnvironmentFiles=/missing (ignore_errors=yes)\nEnvironmentFiles=" + file + " (ignore_errors=no)"} {
+	for _, unit := range []string{"LoadState=not-found", "EnvironmentFiles=/missing (ignore_errors=yes)\nEnvironmentFiles=" + file + " (ignore_errors=no)", wildcard} {
 		got, err := environmentOf(unit+"\n"+`Environment=PATH=/bin "A=a \$b"`, file)
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: %q, %v", unit, got, err)
