@@ -55,6 +55,7 @@ func (m *Migration) checkLosses(ctx context.Context) error {
 	m.tell(slices.Concat(timeoutNotices(m.file), deprecationNotices(m.file, present), pauseNotices(barred, m.Peer))...)
 	m.tell(keywordNotices(m.file, m.old.Checker != nil)...)
 	m.tell(m.tiebreakNotices(ctx)...)
+	m.tell(stopHookNotices(m.file, "will run when keepalived stops", "after this command")...)
 	if slices.ContainsFunc(m.Host.Keepalived(), func(p keepalived.Process) bool { return p.VRRP && p.SNMP }) {
 		m.tell(snmpNotice)
 	}
@@ -75,6 +76,24 @@ func (m *Migration) failoverLosses() []notice {
 	all := m.relianceNotices()
 	if n, lost := lostFailover(m.file, m.Host.Platform()); lost {
 		all = append(all, n)
+	}
+	return all
+}
+
+// stopHookNotices names the hooks that keepalived runs when it stops. Nothing in a migration undoes them.
+func stopHookNotices(c *config.Config, runs, when string) (all []notice) {
+	hooks := []*config.Hook{c.Shutdown.Hook}
+	for _, in := range c.Instances {
+		hooks = append(hooks, in.Hooks.Stop)
+	}
+	for _, g := range c.SyncGroups {
+		hooks = append(hooks, g.Hooks.Stop)
+	}
+	for _, h := range hooks {
+		if h != nil {
+			all = append(all, notice{fmt.Sprintf("%s: %s %s", h.Pos, h.Keyword, runs),
+				"if it stops a service that no hook starts, start that service " + when + ", or this machine serves no client"})
+		}
 	}
 	return all
 }

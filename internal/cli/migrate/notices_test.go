@@ -164,3 +164,19 @@ func TestPairWithoutFailoverIsAnnouncedBeforeKeepalivedStops(t *testing.T) {
 		})
 	}
 }
+
+func TestHooksThatTheSwapRunsAreNamed(t *testing.T) {
+	const stops = ` "/bin/true stop haproxy"` + "\n"
+	for hook, file := range map[string]string{
+		"keepalived.conf:3: notify_stop":     strings.Replace(instance, "lo\n", "lo\nnotify_stop"+stops, 1),
+		"keepalived.conf:2: notify_stop":     "vrrp_sync_group G {\nnotify_stop" + stops + "group {\nV\n}\n}\n" + instance,
+		"keepalived.conf:2: shutdown_script": "global_defs {\nshutdown_script /bin/true\n}\n" + instance,
+	} {
+		onBackup(t, hook, file, func(t *testing.T, h *fakeHost) {
+			testutil.Must(t, h.run(Options{}))
+			before, after, _ := strings.Cut(h.talk.String(), "stopping "+oldUnit)
+			wantText(t, before, hook+" will run", "start that service")
+			wantText(t, after, hook+" has run", "start that service")
+		})
+	}
+}

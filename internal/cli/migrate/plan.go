@@ -39,6 +39,10 @@ func (m *Migration) survey(ctx context.Context) error {
 		return err
 	}
 	m.old = service{Unit: p.Unit, File: p.File, Enabled: enabled == "enabled", Alias: m.KeepName, PIDFile: p.PIDFile, KeepsAddresses: p.KeepsAddresses}
+	// This comes first, because the file or a check can fail for lack of a variable.
+	if err := m.tellAdditions(ctx); err != nil {
+		return err
+	}
 	if path := m.Host.Path(configfile.DefaultConfigPath); exists(path) {
 		own, _, err := configfile.Settings{ConfigPath: path}.LoadConfig()
 		if err != nil {
