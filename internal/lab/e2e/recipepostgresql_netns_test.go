@@ -61,10 +61,12 @@ func patroniEvents(events []recipeEvent) []recipeEvent {
 			{name: "the replica loses power and returns", outage: 2 * roleChange, do: func(s *site) {
 				s.status.leaveOut(s.second)
 				must(s.t, s.second.LosePower())
+				s.awaitReadersAlarm(s.first)
 				s.powerOnAfterWrite(s.second)
 			}},
 			{name: "the primary loses power and returns", outage: 2 * roleChange, cuts: true, do: func(s *site) {
 				s.losePower()
+				s.awaitReadersAlarm(s.second)
 				s.powerOnAfterWrite(s.first)
 			}},
 		},
@@ -84,7 +86,7 @@ func patroniEvents(events []recipeEvent) []recipeEvent {
 			events[i].steps = own
 		}
 	}
-	both := []manager{byKeepalived, byRaftvip}
+	both, own := []manager{byKeepalived, byRaftvip}, []manager{byRaftvip}
 	return append([]recipeEvent{
 		{"switchover", both, []eventStep{{name: "switchover", outage: roleChange, cuts: true, do: func(s *site) {
 			s.run(s.first, patronictl+"switchover --force")
@@ -93,7 +95,56 @@ func patroniEvents(events []recipeEvent) []recipeEvent {
 		{"daemon", both, []eventStep{{name: "the primary's daemon restarts", outage: daemonChange, do: func(s *site) {
 			s.run(s.first, "systemctl restart "+string(s.manager))
 		}}}},
+		{"slow", both, []eventStep{{name: "Patroni stalls for 4 s", outage: plannedOutage, harmless: true, do: func(s *site) {
+			s.run(s.first, "pid=$(systemctl show -P MainPID patroni) && kill -STOP $pid && sleep 4 && kill -CONT $pid && sleep 2")
+		}}}},
+		{"paused", own, []eventStep{{name: "a paused Patroni stops and returns", outage: roleChange, do: (*site).stopPausedPatroni}}},
+		{"waiting", own, []eventStep{{name: "a role leaves before it arrives", outage: 2 * roleChange, cuts: true, do: (*site).moveRoleUnderQuery}}},
 	}, events...)
+}
+
+// stopPausedPatroni shows that the address needs Patroni, although PostgreSQL goes on running.
+func (s *site) stopPausedPatroni() {
+	s.run(s.first, patronictl+"pause --wait && systemctl stop patroni")
+	s.awaitSilent(documentedVIP)
+	s.run(s.first, "pg_isready -h 127.0.0.1 && systemctl start patroni")
+	s.awaitOwner(s.first)
+	s.run(s.first, patronictl+"resume --wait")
+}
+
+// moveRoleUnderQuery promotes the replica while psql waits for it, and only later lets the other machine become one.
+// psql sends nothing meanwhile, so only the new owner can end its wait.
+func (s *site) moveRoleUnderQuery() {
+	reader := s.machines[2]
+	s.run(reader, "systemd-run --collect --unit query --setenv PGPASSWORD=secret psql -h "+readersVIP.String()+" -U postgres -c 'select pg_sleep(3600)'")
+	s.prints(reader, "PGPASSWORD=secret psql -h "+s.second.Name+" -U postgres -Atc 'select wait_event from pg_stat_activity'", "PgSleep")
+	time.Sleep(operatorsPause) // the standby learns of the connection
+	s.run(s.first, "systemctl stop patroni")
+	s.awaitSilent(readersVIP)
+	s.run(reader, "systemctl is-active query")
+	s.run(s.first, "systemctl start patroni")
+	s.prints(reader, "systemctl is-active query", "inactive")
+}
+
+func (s *site) awaitSilent(ip netip.Addr) {
+	s.t.Helper()
+	s.eventually(ip.String()+" to fall silent", func() error {
+		owners, err := s.lab.Owners(ip)
+		if len(owners) > 0 {
+			return fmt.Errorf("%v answer", owners)
+		}
+		return err
+	})
+}
+
+// awaitReadersAlarm wants status to name the reader's address while the other machine is off. Without a leader it says unknown.
+func (s *site) awaitReadersAlarm(survivor *netlab.Machine) {
+	if s.manager != byRaftvip {
+		return
+	}
+	s.eventually("a write on "+survivor.Name, s.client.(*postgresClient).write)
+	s.prints(survivor, "raftvip status --check | grep -E '^RAFTVIP (CRITICAL|UNKNOWN)'", readersVIP.String())
+	s.t.Logf("%s says: %s", survivor.Name, s.run(survivor, "raftvip status --check || true"))
 }
 
 // powerOnAfterWrite starts a machine when the other one takes writes alone.

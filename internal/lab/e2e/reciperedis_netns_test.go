@@ -19,9 +19,38 @@ func TestRecipeRedis(t *testing.T) {
 		page: "docs/recipes/redis.md", service: "redis-server", short: "crash",
 		client:     func(s *site) appClient { return &redisClient{host: s.lab.Client(0)} },
 		keepalived: (preferredInstance + "nopreempt\n").forKeepalived,
-		events:     func(common []recipeEvent) []recipeEvent { return append(common, replacementEvent()) },
+		events:     redisEvents,
 		redundant:  redisReplicates,
 	})
+}
+
+func redisEvents(common []recipeEvent) []recipeEvent {
+	return append(common,
+		recipeEvent{"slow", []manager{byKeepalived, byRaftvip}, []eventStep{{name: "a command takes 3 s", outage: failureOutage, do: func(s *site) {
+			s.run(s.first, "redis-admin client pause 3000 && sleep 6 && redis-admin role | grep -x master")
+		}}}},
+		recipeEvent{"loading", []manager{byRaftvip}, []eventStep{{name: "both daemons restart seconds apart", outage: 20 * time.Second, do: (*site).restartDuringCopy}}},
+		replacementEvent(),
+	)
+}
+
+// restartDuringCopy restarts the second daemon while the first machine loads its copy, so that Redis refuses the
+// promotion. At a real site the load falls between two runs of the check. A slow load and a rare check make that certain.
+func (s *site) restartDuringCopy() {
+	const rare = "interval 300"
+	s.run(s.first, "sed -i '/^vrrp_script/a "+rare+"' "+ownFile)
+	s.run(s.first, `redis-admin eval "for i = 1, 4000 do redis.call('set', i, i) end" 0`)
+	s.run(s.first, "redis-admin config set key-load-delay 1500 loading-process-events-interval-bytes 1024") // microseconds
+	// A write that the new primary lacks rules a partial synchronisation out.
+	s.run(s.first, "systemctl stop raftvip && sleep 1 && redis-admin set diverged 1")
+	copied := time.Now()
+	s.run(s.first, "systemctl start raftvip")
+	s.prints(s.first, "redis-admin info persistence | grep ^loading:", "loading:1")
+	s.run(s.second, "systemctl restart raftvip")
+	s.prints(s.first, "journalctl --no-pager -u raftvip", "LOADING")
+	s.awaitServed()
+	s.t.Logf("excused, because the page says that writes after the copy are lost: at most %d keys", s.client.(*redisClient).forget(copied))
+	s.run(s.first, "redis-admin config set key-load-delay 0 && sed -i '/"+rare+"/d' "+ownFile+" && raftvip reload")
 }
 
 func redisReplicates(s *site) error {
@@ -99,6 +128,18 @@ func (c *redisClient) request() error {
 	defer c.mu.Unlock()
 	c.written = append(c.written, redisKey{name, redisRunID.FindString(replies), time.Now()})
 	return nil
+}
+
+// forget drops the keys that the process which was primary at a time has acknowledged since, and returns their number.
+func (c *redisClient) forget(since time.Time) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all, first := len(c.written), slices.IndexFunc(c.written, func(key redisKey) bool { return key.at.After(since) })
+	if first >= 0 {
+		primary := c.written[first].server
+		c.written = slices.DeleteFunc(c.written, func(key redisKey) bool { return key.server == primary && key.at.After(since) })
+	}
+	return all - len(c.written)
 }
 
 func (c *redisClient) hold() func() error { return c.findLostKeys }
