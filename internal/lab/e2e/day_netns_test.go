@@ -57,6 +57,7 @@ func runDay(t *testing.T, server dayServer, margin time.Duration, episodes []epi
 		managers = managers[:2]
 	}
 	days := make([][]experience, len(managers))
+	earlyStandbys := make([]int, len(managers))
 	var sites sync.WaitGroup
 	for i, by := range managers {
 		sites.Go(func() {
@@ -64,6 +65,7 @@ func runDay(t *testing.T, server dayServer, margin time.Duration, episodes []epi
 				d := newDay(t, server, by)
 				for _, e := range episodes {
 					days[i] = append(days[i], d.live(e))
+					earlyStandbys[i] = d.earlyStandbys
 				}
 			})
 		})
@@ -85,6 +87,7 @@ func runDay(t *testing.T, server dayServer, margin time.Duration, episodes []epi
 	for _, d := range differences {
 		t.Logf("deliberate difference, applied %d times: %s", j.applied[d.name], d.name)
 	}
+	t.Logf("excuse applied %d times: %s", earlyStandbys[0], earlyStandby)
 }
 
 // A day is a site on an ordinary day.
@@ -94,6 +97,8 @@ type day struct {
 	backend  *dayBackend
 	cloud    *Cloud // nil on a LAN
 	programs map[*netlab.Machine]*localPrograms
+	// earlyStandbys counts the promotions that earlyStandby has excused.
+	earlyStandbys int
 }
 
 func newDay(t *testing.T, server dayServer, by manager) *day {

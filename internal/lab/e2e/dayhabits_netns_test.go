@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -114,8 +115,37 @@ func (d *day) restartBoth(*netlab.Machine) error {
 	}
 	err := errors.Join(<-restarted, <-restarted)
 	time.Sleep(eventLasts)
-	if err == nil && d.entered(d.second, "MASTER") != before {
+	switch {
+	case err != nil || d.entered(d.second, "MASTER") == before:
+		return err
+	case d.manager != byRaftvip:
 		return d.demand(errors.New("the standby was promoted"))
 	}
-	return err
+	return d.excusePromotion()
+}
+
+// excusePromotion counts a promotion that earlyStandby permits, and returns an error for any other.
+func (d *day) excusePromotion() error {
+	owner, unknownOwner := d.daemonStart(d.first)
+	standby, unknownStandby := d.daemonStart(d.second)
+	st, unasked := askDaemon[api.Status](d.ctx, d.second, api.PathStatus)
+	if err := errors.Join(unknownOwner, unknownStandby, unasked); err != nil {
+		return fmt.Errorf("the standby was promoted: %w", err)
+	}
+	lead, timeout := owner.Sub(standby), time.Duration(st.Cluster.HeartbeatTimeout*float64(time.Second))
+	if !isEarlyStandby(lead, timeout) {
+		return fmt.Errorf("the standby was promoted; it started %v before the owner, and the heartbeat timeout is %v", lead, timeout)
+	}
+	d.t.Logf("the standby started %v before the owner, and was promoted", lead)
+	d.earlyStandbys++
+	return nil
+}
+
+// daemonStart returns when raftvip became ready. The machines share their clock.
+func (d *day) daemonStart(m *netlab.Machine) (time.Time, error) {
+	at, err := m.Must(d.ctx, "systemctl show --timestamp=us+utc -P ActiveEnterTimestamp raftvip")
+	if err != nil {
+		return time.Time{}, err
+	}
+	return time.Parse("Mon 2006-01-02 15:04:05.000000 MST", strings.TrimSpace(at))
 }

@@ -140,6 +140,16 @@ var differences = []difference{{
 	costs: backendLostFor,
 }}
 
+// earlyStandby is the only excuse for a promotion at a restart of both daemons. docs/stopping.md states that limit.
+// The clients' losses are judged all the same.
+const earlyStandby = "a standby that starts a heartbeat timeout before the owner stands in"
+
+// longestLead bounds that excuse. Such a restart takes about that long, so a later owner is a fault.
+const longestLead = 3 * time.Second
+
+// isEarlyStandby reports whether the excuse covers a standby that has started by a lead before the owner.
+func isEarlyStandby(lead, timeout time.Duration) bool { return timeout <= lead && lead <= longestLead }
+
 // A dayJudge compares the sites of one day.
 type dayJudge struct {
 	server  dayServer
@@ -224,6 +234,15 @@ func TestEachDifferenceExcusesOnlyItsCost(t *testing.T) {
 		i := slices.IndexFunc(examples, d.applies)
 		if i < 0 || !j.excuse(examples[i], d.costs) || j.excuse(examples[i], d.costs+time.Millisecond) {
 			t.Errorf("no example shows that %q ends at %v", d.name, d.costs)
+		}
+	}
+}
+
+func TestPromotionIsExcusedOnlyForAnEarlyStandby(t *testing.T) {
+	const ms = time.Millisecond
+	for lead, excused := range map[time.Duration]bool{-340 * ms: false, 299 * ms: false, 300 * ms: true, 3000 * ms: true, 3001 * ms: false} {
+		if isEarlyStandby(lead, 300*ms) != excused {
+			t.Errorf("a lead of %v: want excused %v", lead, excused)
 		}
 	}
 }
