@@ -124,6 +124,8 @@ func TestOldPairDataDirectoriesOpen(t *testing.T) {
 		"65ed2457-cloud": pair.Out,
 		"0eb6eba4-lan":   pair.Out, "0eb6eba4-register": pair.Shared, "0eb6eba4-service": pair.Out, "0eb6eba4-settings": pair.Out,
 		"0eb6eba4-cloud": pair.Out,
+		"23aa12c0-lan":   pair.Out, "23aa12c0-register": pair.Shared, "23aa12c0-service": pair.Out, "23aa12c0-settings": pair.Out,
+		"23aa12c0-cloud": pair.Out,
 	} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
