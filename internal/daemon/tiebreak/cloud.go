@@ -184,7 +184,10 @@ func (s *Service) cloudHindrance() (why string, f cloudFacts) {
 	why = "it must reach the provider's API"
 	for id, g := range s.keeper.Vote().Groups() {
 		role, v := s.roleInCloud(id), g.View()
-		f.lost, f.heldBack = f.lost || role.Lost, f.heldBack || role.HeldBack(v)
+		// A lost end explains the owner's silence. That owner probably serves, so this is no known outage.
+		connected := role
+		connected.EndLost = false
+		f.lost, f.heldBack = f.lost || role.Lost, f.heldBack || connected.HeldBack(v)
 		f.cutOff = f.cutOff || role.Owning && role.Outdated
 		f.unseen = f.unseen || role.Owning && role.Unseen
 		f.deleted = cmp.Or(f.deleted, role.Deleted)

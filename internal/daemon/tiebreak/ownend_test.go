@@ -73,10 +73,10 @@ func TestCloudStandbyWithoutItsEndHoldsBack(t *testing.T) {
 					set(p.b, false)
 					p.b.Units.Respond(errBackend)
 					p.ends(time.Minute, p.a, 0)
-					p.says(p.b, api.Outage, "its interface private0 towards n1 is down or has lost 192.0.2.2")
+					p.says(p.b, api.Unknown, "its interface private0 towards n1 is down or has lost 192.0.2.2")
 					set(p.b, true)
 					p.ends(5*time.Second, p.a, 0) // the routes return later
-					p.says(p.b, api.Outage, "has only just returned")
+					p.says(p.b, api.Unknown, "has only just returned")
 					heal()
 					p.b.Units.Respond(nil)
 					p.ends(time.Minute, p.a, 0)
