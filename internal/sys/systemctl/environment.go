@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -57,7 +58,12 @@ func matching(pattern string) []string {
 	if err != nil { // glob(3) takes such a pattern literally
 		return []string{pattern}
 	}
-	return paths
+	// systemd gets no variables from a directory, and its wildcards match no hidden file.
+	return slices.DeleteFunc(paths, func(path string) bool {
+		info, err := os.Stat(path)
+		hidden := strings.HasPrefix(filepath.Base(path), ".") && !strings.HasPrefix(filepath.Base(pattern), ".")
+		return hidden || err == nil && info.IsDir()
+	})
 }
 
 const doubleQuoted = `"(?:[^"\\]|\\.)*"`

@@ -1,6 +1,7 @@
 package systemctl
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -17,7 +18,10 @@ E=one\
 line
 F=
 `, 0o600)
-	wildcard := "EnvironmentFiles=" + filepath.Dir(file) + "/def* (ignore_errors=no)"
+	// systemd reads neither a directory nor a hidden file for a wildcard.
+	testutil.Must(t, os.Mkdir(file+".old", 0o755))
+	testutil.WriteFile(t, filepath.Join(filepath.Dir(file), ".hidden"), "G=1\n", 0o600)
+	wildcard := "EnvironmentFiles=" + filepath.Dir(file) + "/* (ignore_errors=yes)"
 	want := []string{"PATH=/bin", "A=a $b", "B=two words", `C=a "b" \n`, `D=\$`, "E=oneline", "F="}
 	for _, unit := range []string{"LoadState=not-found", "EnvironmentFiles=/missing (ignore_errors=yes)\nEnvironmentFiles=" + file + " (ignore_errors=no)", wildcard} {
 		got, err := environmentOf(unit+"\n"+`Environment=PATH=/bin "A=a \$b"`, file)
