@@ -25,6 +25,8 @@ var (
 	packagedUnitDirs = []string{"/usr/local/lib/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system"}
 	// portableKeys say when the daemon starts, and which variables its scripts get.
 	portableKeys = []string{"After", "Before", "Wants", "RequiresMountsFor", "ExecStartPre", "TimeoutStartSec", "Environment", "EnvironmentFile"}
+	// companionKeys are not copied, and an ExecStartPre can fail without them: a stop may undo what it creates.
+	companionKeys = []string{"ExecStop", "ExecStopPost", "RuntimeDirectory", "WorkingDirectory"}
 	// processKeys only say how systemd runs keepalived's process. raftvip's unit has its own.
 	processKeys = []string{
 		"Description", "Documentation", "Type", "NotifyAccess", "PIDFile", "ExecStart", "ExecReload", "KillMode",
@@ -50,6 +52,11 @@ func (m *Migration) tellAdditions(ctx context.Context) error {
 		return err
 	}
 	added, unread := m.additions(unit, strings.Fields(dropIns))
+	for _, s := range added {
+		if s.key == "After" && strings.HasSuffix(s.value, ".service") {
+			m.earlier = append(m.earlier, s.value)
+		}
+	}
 	own, unreadOwn := m.ownSettings()
 	if err := errors.Join(unread, unreadOwn); err != nil {
 		m.tell(notice{fmt.Sprintf("cannot compare %s with %s: %v", m.old.Unit, ownUnit, err), "compare them with: systemctl cat " + m.old.Unit + " " + ownUnit})
@@ -148,13 +155,14 @@ func (s setting) matters() bool {
 // additionNotices says which of the added settings are not among raftvip's own.
 func additionNotices(unit string, added, own []setting) (all []notice) {
 	otherUser := slices.ContainsFunc(added, func(s setting) bool { return s.key == "User" && s.value != "root" })
+	hasCompanion := slices.ContainsFunc(added, func(s setting) bool { return slices.Contains(companionKeys, s.key) })
 	var carried []setting
 	var lost, left []string
 	for _, s := range added {
 		copied := s.forOwnUnit()
-		at := slices.IndexFunc(own, copied.same)
-		wouldBecomeRoot := otherUser && s.key == "ExecStartPre"
-		switch portable := slices.Contains(portableKeys, s.key) && !wouldBecomeRoot; {
+		at := slices.IndexFunc(own, func(o setting) bool { return o.same(copied) || o.same(s) })
+		wouldDiffer := s.key == "ExecStartPre" && (otherUser || hasCompanion)
+		switch portable := slices.Contains(portableKeys, s.key) && !wouldDiffer; {
 		case at >= 0 && own[at].file != carriedFile:
 		case at >= 0:
 			carried = append(carried, copied) // the command replaces that file
@@ -181,9 +189,13 @@ func additionNotices(unit string, added, own []setting) (all []notice) {
 	return all
 }
 
-// forOwnUnit lets a command run outside raftvip's sandbox, as it did under keepalived.
+// forOwnUnit lets a command run outside raftvip's sandbox, as it did under keepalived. It makes a file of
+// variables optional, because the file can go with keepalived's package.
 func (s setting) forOwnUnit() setting {
-	if s.key == "ExecStartPre" {
+	switch s.key {
+	case "EnvironmentFile":
+		s.value = "-" + strings.TrimPrefix(s.value, "-")
+	case "ExecStartPre":
 		command := strings.TrimLeft(s.value, execPrefixes)
 		s.value = "+" + strings.NewReplacer("+", "", "!", "").Replace(strings.TrimSuffix(s.value, command)) + command
 	}

@@ -51,13 +51,26 @@ func TestPlanCarriesWhatTheOperatorHasAddedToTheUnit(t *testing.T) {
 		},
 		"variables": {
 			files:   files{override: "[Service]\nEnvironmentFile=/etc/site/*\nEnvironment=A=1 \\\n \"KEY=top secret\""},
-			carried: "[Service]\nEnvironmentFile=/etc/site/*\nEnvironment=A=1 \\\n \"KEY=top secret\"\n",
+			carried: "[Service]\nEnvironmentFile=-/etc/site/*\nEnvironment=A=1 \\\n \"KEY=top secret\"\n",
 		},
 		"a variable beside the options": {files: files{options: "DAEMON_ARGS=\nKEY=secret\n"}, carried: "[Service]\nEnvironmentFile=-" + options + "\n"},
 		"a replaced unit":               {files: files{aliasFile: strings.Replace(packaged, "local.service", "local.service haproxy.service", 1)}, carried: orders},
 		"a later addition": {
 			files:   files{override: orders + "Before=app.service\n", ownDropIn + "from-keepalived.conf": orders},
 			carried: orders + "Before=app.service\n",
+		},
+		"a file that goes with the package": {
+			files:   files{aliasFile: strings.Replace(packaged, "=-", "=", 1)},
+			carried: "[Service]\nEnvironmentFile=-" + options + "\n",
+		},
+		"raftvip requires the file": {files: files{override: "[Service]\nEnvironmentFile=/a\n", ownDropIn + "override.conf": "[Service]\nEnvironmentFile=/a\n"}},
+		"a command that the stop undoes": {
+			files: files{override: "[Service]\nExecStartPre=/bin/ip link add sync0 type bridge\nExecStopPost=/bin/ip link del sync0\n"},
+			left:  "ExecStartPre=, ExecStopPost=\n",
+		},
+		"a command that needs a directory": {
+			files: files{override: "[Service]\nRuntimeDirectory=vrrp\nExecStartPre=/bin/touch /run/vrrp/state\n"},
+			left:  "RuntimeDirectory=, ExecStartPre=\n",
 		},
 		"another user": {files: files{override: "[Service]\nUser=vrrp\nExecStartPre=/bin/true\nLimitCORE=0\n"}, left: "User=, ExecStartPre=, LimitCORE=\n"},
 	} {
@@ -105,4 +118,26 @@ func TestMissingVariableIsNamedBeforeItsCheckIsRefused(t *testing.T) {
 		wantError(t, h.run(Options{}), "alive failed")
 		wantText(t, h.talk.String(), "Environment=PORT")
 	})
+}
+
+func TestStopHookIsToldNotToWaitForAnEarlierService(t *testing.T) {
+	const override = unitDir + "/" + oldUnit + ".d/override.conf"
+	hooked := strings.Replace(instance, "lo\n", "lo\nnotify_stop /bin/true\n", 1)
+	for name, c := range map[string]struct {
+		file, after string
+		warns       bool
+	}{
+		"both":       {hooked, "haproxy.service", true},
+		"no hook":    {instance, "haproxy.service", false},
+		"no service": {hooked, "time-sync.target", false},
+	} {
+		onBackup(t, name, c.file, func(t *testing.T, h *fakeHost) {
+			h.write(override, "[Unit]\nAfter="+c.after+"\n")
+			h.properties["DropInPaths"] = override
+			testutil.Must(t, h.run(Options{DryRun: true}))
+			if said := h.talk.String(); strings.Contains(said, "systemctl --no-block") != c.warns {
+				t.Errorf("migrate says:\n%s", said)
+			}
+		})
+	}
 }

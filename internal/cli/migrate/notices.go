@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -55,7 +56,13 @@ func (m *Migration) checkLosses(ctx context.Context) error {
 	m.tell(slices.Concat(timeoutNotices(m.file), deprecationNotices(m.file, present), pauseNotices(barred, m.Peer))...)
 	m.tell(keywordNotices(m.file, m.old.Checker != nil)...)
 	m.tell(m.tiebreakNotices(ctx)...)
-	m.tell(stopHookNotices(m.file, "will run when keepalived stops", "after this command")...)
+	stopHooks := stopHookNotices(m.file, "will run when keepalived stops", "after this command")
+	m.tell(stopHooks...)
+	// Unlike keepalived, raftvip waits for such a hook, and systemd stops those services only after raftvip.
+	if len(stopHooks) > 0 && len(m.earlier) > 0 {
+		m.tell(notice{fmt.Sprintf("with After=%s, a hook that stops such a service delays each stop of raftvip until the hook times out", strings.Join(m.earlier, " ")),
+			`write "systemctl --no-block" in that hook`})
+	}
 	if slices.ContainsFunc(m.Host.Keepalived(), func(p keepalived.Process) bool { return p.VRRP && p.SNMP }) {
 		m.tell(snmpNotice)
 	}
