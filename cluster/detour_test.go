@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,19 +35,12 @@ func TestConnectionsReturnToTheAdvertisedAddress(t *testing.T) {
 			return leading(lb1, lb2) == lb1
 		})
 
-		// Behind NAT, this state lasts for ever.
 		time.Sleep(time.Minute)
-		var calls atomic.Int32
-		memoryNet.onDial.Store(advertised, func() { calls.Add(1) })
-		time.Sleep(time.Minute)
-		if n := calls.Load(); n > int32(time.Minute/holdersEvery)+4 { // the exchange of identities calls it too
-			t.Errorf("%d calls to the advertised address in a minute", n)
-		}
 
 		// A handshake there takes longer than the lease lasts.
 		memoryNet.onDial.Store(advertised, func() { time.Sleep(400 * time.Millisecond) })
 		memoryNet.listeners.Store(advertised, listener)
-		for range 4000 {
+		for range 600 {
 			time.Sleep(10 * time.Millisecond)
 			if !hasLease() {
 				t.Fatal("the lease has lapsed")

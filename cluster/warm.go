@@ -15,6 +15,8 @@ const (
 	// delay after a failure.
 	warmEvery = 30 * time.Second
 	warmAgain = time.Second
+	// detoursEvery is short, because a fault can cost seconds while only one node of two has returned.
+	detoursEvery = 2 * time.Second
 )
 
 // keepWarm keeps an API connection and a Raft connection open to every member. A transfer or an
@@ -56,7 +58,7 @@ func (n *Node) keepWarm(ctx context.Context) {
 
 // keepEndingDetours returns to the address that a member advertises, after a fault has made this node use another.
 func (n *Node) keepEndingDetours(ctx context.Context) {
-	ticks := wait.NewTicker(membershipInterval)
+	ticks := wait.NewTicker(detoursEvery)
 	defer ticks.Stop()
 	for {
 		for _, node := range n.State().SortedNodes() {

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 )
 
 // maxKnown limits the addresses remembered for one node.
@@ -25,8 +24,8 @@ type nodeAddresses struct {
 	said string
 	// good is set if the first address has worked and has not failed since.
 	good bool
-	// returns are the attempts to reach the node at said while another address is in use.
-	returns returnAttempts
+	// returnsLeft counts the remaining attempts to reach the node at said while another address is in use.
+	returnsLeft int
 }
 
 func (b *AddressBook) of(id string) *nodeAddresses {
@@ -97,6 +96,10 @@ func (b *AddressBook) Said(id, address string) (moved bool) {
 	before := w.first()
 	w.lead(address)
 	w.good = w.good && before == address
+	w.returnsLeft = 0
+	if w.good {
+		w.returnsLeft = returnAttempts
+	}
 	return before != "" && before != address
 }
 
@@ -105,6 +108,9 @@ func (b *AddressBook) Answered(id, address string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	w := b.of(id)
+	if address == w.said {
+		w.returnsLeft = returnAttempts
+	}
 	if w.good && w.first() != address {
 		return // a node with several working addresses keeps its first
 	}
@@ -129,13 +135,16 @@ func (b *AddressBook) advertised(id string) string {
 	return b.of(id).said
 }
 
-// beginReturn records an attempt to return to a node's advertised address, and reports false if none is due.
-func (b *AddressBook) beginReturn(id string, now time.Time) (due bool) {
+// beginReturn records an attempt to return to a node's advertised address, and reports false if none is left.
+func (b *AddressBook) beginReturn(id string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	w := b.of(id)
-	w.returns, due = w.returns.next(now)
-	return due
+	if w.returnsLeft == 0 {
+		return false
+	}
+	w.returnsLeft--
+	return true
 }
 
 // returnTo prefers an address at which a node has just authenticated, if the node still advertises it.

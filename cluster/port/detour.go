@@ -15,38 +15,21 @@ import (
 const (
 	// returnWithin limits the handshake at the advertised address. It allows for one lost SYN.
 	returnWithin = 2 * time.Second
-	// The pause between two attempts grows with the age of the detour. Behind NAT, the advertised
-	// address may never work.
-	returnPauseShare, longestReturnPause = 4, time.Minute
+	// returnAttempts limits the attempts since the node last answered at that address. Behind NAT it never has, so
+	// there are none. The exchange of identities calls every known address, and so notices a later repair.
+	returnAttempts = 300
 	// beatsReconnect is the time in which the sender of beats has replaced a closed connection.
 	beatsReconnect = time.Second
 )
 
-// returnAttempts schedules the attempts to end the detour to one node.
-type returnAttempts struct{ first, last time.Time }
-
-// next reports whether an attempt is due, and returns the record with that attempt. A success does not
-// reset the pause, so an address that keeps failing again is tried ever less often.
-func (a returnAttempts) next(now time.Time) (_ returnAttempts, due bool) {
-	idle := now.Sub(a.last)
-	switch {
-	case a.last.IsZero() || idle > 2*longestReturnPause:
-		return returnAttempts{now, now}, true
-	case idle >= min(a.last.Sub(a.first)/returnPauseShare, longestReturnPause):
-		return returnAttempts{a.first, now}, true
-	}
-	return a, false
-}
-
 // EndDetour closes the connections that use another address of a node than its advertised one, after the node has
-// authenticated at the advertised address. It reports whether it has closed them. Call it about once a second:
-// it limits its own attempts.
+// authenticated at the advertised address. It reports whether it has closed them. Call it every few seconds.
 func (p *Port) EndDetour(ctx context.Context, nodeID string) bool {
 	advertised := p.Book.advertised(nodeID)
 	detours := func() []*Conn {
 		return slices.DeleteFunc(p.established(), func(c *Conn) bool { return c.Peer != nodeID || !c.fromBook || c.at == advertised })
 	}
-	if advertised == "" || len(detours()) == 0 || !p.Book.beginReturn(nodeID, time.Now()) {
+	if advertised == "" || len(detours()) == 0 || !p.Book.beginReturn(nodeID) {
 		return false
 	}
 	if !p.answersAt(ctx, nodeID, advertised) || !p.Book.returnTo(nodeID, advertised) {

@@ -1,34 +1,27 @@
 package port
 
-import (
-	"testing"
-	"time"
-)
+import "testing"
 
-func TestReturnAttemptsGetRarer(t *testing.T) {
-	start := time.Unix(1000, 0)
-	var attempts returnAttempts
-	count := func(from, to time.Duration) (n int) {
-		for at := from; at < to; at += time.Second {
-			var due bool
-			if attempts, due = attempts.next(start.Add(at)); due {
-				n++
-			}
-		}
-		return n
-	}
-	for _, c := range []struct {
-		what     string
-		from, to time.Duration
-		want     int
+func TestOnlyAnAddressThatHasWorkedGetsAttemptsToReturn(t *testing.T) {
+	const id, advertised, substitute, translated = "lb2", "192.0.2.12:7355", "10.98.0.12:7355", "203.0.113.12:7355"
+	var b AddressBook
+	for _, step := range []struct {
+		what   string
+		change func()
+		want   int
 	}{
-		{"a new detour is tried each second", 0, 5 * time.Second, 5},
-		{"the pauses grow", 5 * time.Second, 10 * time.Minute, 23},
-		{"a lasting detour is tried once a minute", 10 * time.Minute, 70 * time.Minute, 60},
-		{"a later detour begins anew", 80 * time.Minute, 80*time.Minute + 5*time.Second, 5},
+		{"it answered before it gave its address", func() { b.Answered(id, advertised); b.Said(id, advertised) }, returnAttempts},
+		{"it answers only at a substitute", func() { b.Missed(id, advertised); b.Answered(id, substitute) }, 0},
+		{"another call reaches the advertised address", func() { b.Answered(id, advertised) }, returnAttempts},
+		{"it advertises an address behind NAT", func() { b.Answered(id, advertised); b.Said(id, translated) }, 0},
 	} {
-		if got := count(c.from, c.to); got != c.want {
-			t.Errorf("%s: %d attempts, want %d", c.what, got, c.want)
+		step.change()
+		attempts := 0
+		for b.beginReturn(id) {
+			attempts++
+		}
+		if attempts != step.want {
+			t.Errorf("%s: %d attempts, want %d", step.what, attempts, step.want)
 		}
 	}
 }
