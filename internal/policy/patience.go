@@ -2,13 +2,19 @@ package policy
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 const (
 	// afterHooks is how long a service may take to return after the hooks that restarted it.
 	afterHooks = time.Second
+	// afterReturn is how long the owner's check URL gets to pass again after another node has returned. It covers a
+	// request that times out, the pause, and two requests that pass.
+	afterReturn = 3 * time.Second
 	// servedAfter is how long a new owner must work for the move to have helped.
 	servedAfter = time.Second
 	// maxGrace limits how long a new owner keeps the group for its hooks and checks.
@@ -49,6 +55,8 @@ type Patience struct {
 	gaveUpAt  time.Duration
 	// inVain counts the last of those, since the node last served between a takeover and that failure.
 	inVain int
+	// absent has, by node ID, when a node was last absent while the owner's check URL failed.
+	absent map[string]time.Duration
 }
 
 // Took notes that this node has become the owner.
@@ -89,6 +97,7 @@ func (p *Patience) GaveUp(now time.Duration) int {
 //     restart the service, and a check may need the address.
 //  2. If the owner fails again as it did the last time, before it has served, and the target has failed
 //     as the owner too, the move waits for a pause that doubles each time. Any other failure is left at once.
+//  3. If the owner's check URL failed while the target was absent, it runs again first. Its backend may be on that machine.
 func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node) Decision {
 	if failing := self.Failures.unexpected(); failing != p.failing {
 		p.failing, p.failingSince = failing, now
@@ -99,6 +108,7 @@ func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node
 	if p.gaveUp >= loopAfter && d.Loop == "" {
 		d.Loop = p.describeLoop(self)
 	}
+	p.noteAbsent(now, self, nodes)
 	if !d.Transfer || d.motive == unavoidable {
 		return d
 	}
@@ -106,6 +116,9 @@ func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node
 		return d.postponed(until-now, self.name()+" has only just taken over, and waits for its hooks and checks")
 	}
 	target := nodes[slices.IndexFunc(nodes, func(n Node) bool { return n.ID == d.To })]
+	if at, was := p.absent[target.ID]; was && d.Cause == cause.CheckFails {
+		return d.postponed(at+afterReturn-now, target.name()+" has only just returned, so the check runs again")
+	}
 	failsByTakeover := p.relapsed(self) && !p.served(self) && self.mayFailByTakeover()
 	bothFail := d.motive == ranksLower && failsByTakeover && target.GaveUp > 0
 	// The target's count includes the moves after which it served. The nodes take turns, so it is at most one ahead.
@@ -115,6 +128,22 @@ func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node
 		return d.postponed(until-now, "the last moves did not help")
 	}
 	return d
+}
+
+func (p *Patience) noteAbsent(now time.Duration, self Node, nodes []Node) {
+	if len(self.Failures.Names(URL)) == 0 {
+		p.absent = nil
+		return
+	}
+	if p.absent == nil {
+		p.absent = make(map[string]time.Duration)
+	}
+	maps.DeleteFunc(p.absent, func(_ string, at time.Duration) bool { return now >= at+afterReturn })
+	for _, n := range nodes {
+		if n.ID != self.ID && (!n.Connected || !n.Ready) {
+			p.absent[n.ID] = now
+		}
+	}
 }
 
 // mayFailByTakeover reports whether the takeover can have caused the owner's failure. Only a hook can stop

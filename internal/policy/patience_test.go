@@ -162,6 +162,23 @@ func TestOnlyMovesAwayFromAFailureAreFast(t *testing.T) {
 		{"without hooks, a new owner's service is left at once", func(n *Node, now, _ time.Duration) {
 			n.failService(n.ID == "a" && now >= 100*ms)
 		}, []time.Duration{100 * ms}},
+		{"the owner's URL needs a backend on the standby, which returns", func(n *Node, now, _ time.Duration) {
+			n.Connected = n.ID == "a" || !within(now, 30*sec, 40*sec)
+			n.failURL(n.ID == "a" && within(now, 31*sec, 42*sec))
+		}, nil},
+		{"the URL keeps failing after that return", func(n *Node, now, _ time.Duration) {
+			n.Connected = n.ID == "a" || !within(now, 30*sec, 40*sec)
+			n.failURL(n.ID == "a" && now >= 31*sec)
+		}, []time.Duration{39900*ms + afterReturn}},
+		{"a URL that fails after that return is left at once", func(n *Node, now, _ time.Duration) {
+			n.Connected = n.ID == "a" || !within(now, 30*sec, 40*sec)
+			n.failURL(n.ID == "a" && now >= 41*sec)
+		}, []time.Duration{41 * sec}},
+		{"so is a dead service", func(n *Node, now, _ time.Duration) {
+			n.Connected = n.ID == "a" || !within(now, 30*sec, 40*sec)
+			n.failURL(n.ID == "a" && now >= 31*sec)
+			n.failService(n.ID == "a" && now >= 31*sec)
+		}, []time.Duration{40 * sec}},
 		{"a check needs the address", func(n *Node, now, _ time.Duration) { n.failCheck((n.ID == "a") == (now < sec)) }, nil},
 	} {
 		if got, loop := play(2, c.describe); !slices.Equal(got, c.want) || loop != "" {
