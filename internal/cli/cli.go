@@ -2,41 +2,15 @@
 package cli
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"net"
-	"os"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
-	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/display"
-	"github.com/raftvip/raftvip/internal/node/configfile"
-	"github.com/raftvip/raftvip/internal/node/keepalived"
-	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
-)
-
-// Exit codes, as documented in docs/commands.md.
-const (
-	exitOK       = 0
-	exitError    = 1
-	exitUsage    = 2
-	exitNoDaemon = 3
-	exitNoQuorum = 4
-	// Codes 5 to 8 are those of status; see verdict.ExitCode.
-
-	// exitNeedsForce: refused, as it would silence all addresses or undo newer changes.
-	exitNeedsForce = 9
 )
 
 // version is the program's version. Main sets it.
@@ -66,141 +40,6 @@ func execute(root *cobra.Command) error {
 		return api.WithHint(err, fmt.Sprintf("see %q", cmd.CommandPath()+" --help"))
 	}
 	return err
-}
-
-// usageError is an error in how the command was called.
-type usageError struct{ error }
-
-func (u usageError) Unwrap() error { return u.error }
-
-// quietError ends with an exit code and says nothing more.
-type quietError struct{ code int }
-
-func (q quietError) Error() string { return fmt.Sprintf("exit code %d", q.code) }
-
-// exitWith returns the error that ends a command with code, which is nil for exitOK.
-func exitWith(code int) error {
-	if code == exitOK {
-		return nil
-	}
-	return quietError{code}
-}
-
-// report prints "error:" and "hint:" lines to stderr.
-func report(err error) {
-	if os.Geteuid() != 0 && !inJournal() {
-		err = withSudo(err, os.Args)
-	}
-	printError(logStream(), inJournal(), err)
-}
-
-func printError(w io.Writer, journal bool, err error) {
-	if _, quiet := errors.AsType[quietError](err); quiet {
-		return
-	}
-	say := func(priority int, line string) {
-		text := []byte(line + "\n")
-		if journal {
-			text = prioritized(priority, text)
-		}
-		w.Write(text) // there is no other way to report a failed write
-	}
-	for line := range strings.SplitSeq(err.Error(), "\n") {
-		say(priorityError, "error: "+display.Line(display.LocalizeTimes(line)))
-	}
-	if hint := hintOf(err); hint != "" {
-		say(priorityInfo, "hint: "+display.Text(display.LocalizeTimes(hint)))
-	}
-}
-
-// findKeepalived is a variable, so that the tests do not see a keepalived of their machine.
-var findKeepalived = keepalived.Find
-
-func migrateHint() string { return keepalived.MigrateHint(findKeepalived()) }
-
-func hintOf(err error) string {
-	if hint := api.HintOf(err); hint != "" {
-		return hint
-	}
-	var usage usageError
-	switch {
-	case errors.As(err, &usage):
-		return `see "raftvip help"`
-	case errors.Is(err, api.ErrNoDaemon) && migrateHint() != "":
-		return migrateHint()
-	case errors.As(err, new(notSetUp)):
-		return "this machine is in no cluster; create one with raftvip init (see: raftvip init --help), or paste the line that raftvip token create prints on a member"
-	case errors.Is(err, api.ErrNoDaemon):
-		return "start it with: systemctl enable --now raftvip (or: raftvip run); if it uses another control socket, give that with --socket"
-	case errors.Is(err, pki.ErrOpenPermissions):
-		return "make the file readable only by its owner: chmod 600"
-	case errors.Is(err, syscall.EACCES) && os.Geteuid() == 0:
-		return "root has no privilege over other users' files here, as in a container; make root the owner of the file and its directory"
-	case errors.Is(err, fs.ErrPermission) && os.Geteuid() == 0:
-		return "root lacks a capability here; a container needs NET_ADMIN and NET_RAW"
-	case errors.Is(err, fs.ErrPermission):
-		return "run as root"
-	}
-	return ""
-}
-
-func exitCode(err error) int {
-	var usage usageError
-	var quiet quietError
-	var refusal *state.Refusal
-	switch {
-	case errors.As(err, &quiet):
-		return quiet.code
-	case errors.As(err, &usage):
-		return exitUsage
-	case errors.Is(err, api.ErrNoDaemon), errors.Is(err, api.ErrNoAnswer):
-		return exitNoDaemon
-	case errors.As(err, &refusal) && refusal.Code == state.CodeNoLeader:
-		return exitNoQuorum
-	case errors.As(err, &refusal) && (refusal.Code == state.CodeSilences || refusal.Code == state.CodeOlder):
-		return exitNeedsForce
-	}
-	return exitError
-}
-
-// globals are the flags that every command has.
-type globals struct {
-	config, configID, dataDir, socket string
-	json                              bool
-	// allConfig: a missing include is an error.
-	allConfig bool
-	// notes: check-config also prints what needs no action.
-	notes bool
-	// stage is the step of a migration at which the file is read.
-	stage config.Stage
-	// dialer reaches the control socket. systemd is set if systemd runs this machine.
-	dialer  api.Dialer
-	systemd bool
-}
-
-// settings merges flags and environment; a flag wins.
-func (g *globals) settings() configfile.Settings {
-	return configfile.Settings{
-		ConfigPath: cmp.Or(g.config, os.Getenv("RAFTVIP_CONFIG")), ConfigID: g.configID, AllIncludes: g.allConfig,
-		DataDir: cmp.Or(g.dataDir, os.Getenv("RAFTVIP_DATA_DIR")), Socket: cmp.Or(g.socket, os.Getenv("RAFTVIP_SOCKET")),
-		Program: version, Stage: g.stage,
-	}
-}
-
-// client returns a client of the daemon. The configuration file is only read
-// for the socket's path, so a file with errors does not stop "raftvip status".
-func (g *globals) client() *api.Client {
-	s := g.settings()
-	if s.Socket == "" {
-		s.Socket = s.Raft().Socket
-	}
-	return api.NewClientOver(cmp.Or[api.Dialer](g.dialer, new(net.Dialer)), s.Socket)
-}
-
-// status asks the daemon for its status, and prints nothing while it waits.
-func (g *globals) status(ctx context.Context) (st api.Status, err error) {
-	err = g.client().Call(ctx, api.PathStatus, struct{}{}, &st)
-	return st, err
 }
 
 func rootCommand() *cobra.Command { return commandsOn(&globals{systemd: systemctl.Booted()}) }

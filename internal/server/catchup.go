@@ -3,10 +3,8 @@ package server
 import (
 	"context"
 	"errors"
-	"reflect"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 )
@@ -72,39 +70,4 @@ func askChange[In, Out any](ctx context.Context, srv *Server, path string, in In
 		_ = srv.CatchUp(ctx) // the change is committed, even if this node lags
 	}
 	return out, err
-}
-
-// A leaderLog is the part of the default group that a base is read from.
-type leaderLog interface {
-	Barrier(context.Context) error
-	Standing() group.Standing
-	State() *state.State
-}
-
-// A base is the version from which the leader derives a command that replaces the whole address
-// list. The leader checks it, not the state machine, so it protects at every feature level.
-//
-// Within one term only the leader changes the list, and Server.changing serializes its changes.
-// In a later term the log may hold another leader's change that this node has not applied yet.
-type base struct {
-	term  uint64
-	state *state.State
-}
-
-// readBase waits for anything that an abandoned request is still committing, and returns the
-// result. The caller holds Server.changing until it has applied its command.
-func readBase(ctx context.Context, log leaderLog) (base, error) {
-	term := log.Standing().Term
-	if err := log.Barrier(ctx); err != nil {
-		return base{}, err
-	}
-	return base{term, log.State()}, nil
-}
-
-// check returns errMoved if the list may have changed since readBase.
-func (b base) check(log leaderLog) error {
-	if !reflect.DeepEqual(log.State().Instances, b.state.Instances) || log.Standing().Term != b.term {
-		return errMoved
-	}
-	return nil
 }

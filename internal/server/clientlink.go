@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/vip"
@@ -106,23 +105,6 @@ func (srv *Server) networkHidesOwner(ctx context.Context, link string, ip netip.
 		return filtersARP(srv.tiebreak())
 	}
 	return answersAll(ctx, srv.Host, link, ip, mac)
-}
-
-// fencingAdvice names the keyword with which a cloud's planned moves are no outage.
-func (srv *Server) fencingAdvice() (out []doctor.Problem) {
-	file := srv.File.Config()
-	if file.SelectsWriter() || len(file.Delivered(srv.Node.Known().Instances, config.ByCloud)) == 0 {
-		return nil
-	}
-	for _, c := range file.Clouds {
-		if c.Fencing == "" {
-			out = append(out, doctor.Problem{
-				Seen: fmt.Sprintf("%s: with cloud %s, even a planned move is an outage until the provider has finished", c.Pos, c.Settings.Name),
-				Do:   `write "fencing provider" in that block on all nodes, or "fencing fast" for a single writer such as a database (docs/cloud/README.md)`,
-			})
-		}
-	}
-	return out
 }
 
 // resolvesNeighbours reports whether ARP and NDP work on a link, unlike on a tunnel or the loopback.

@@ -111,3 +111,20 @@ func (srv *Server) cloudAdvice(bound []netip.AddrPort) []doctor.Problem {
 	}
 	return out
 }
+
+// fencingAdvice names the keyword with which a cloud's planned moves are no outage.
+func (srv *Server) fencingAdvice() (out []doctor.Problem) {
+	file := srv.File.Config()
+	if file.SelectsWriter() || len(file.Delivered(srv.Node.Known().Instances, config.ByCloud)) == 0 {
+		return nil
+	}
+	for _, c := range file.Clouds {
+		if c.Fencing == "" {
+			out = append(out, doctor.Problem{
+				Seen: fmt.Sprintf("%s: with cloud %s, even a planned move is an outage until the provider has finished", c.Pos, c.Settings.Name),
+				Do:   `write "fencing provider" in that block on all nodes, or "fencing fast" for a single writer such as a database (docs/cloud/README.md)`,
+			})
+		}
+	}
+	return out
+}
