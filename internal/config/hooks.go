@@ -35,6 +35,12 @@ type Hooks struct {
 	Priorities bool
 }
 
+// All returns the hooks that are configured.
+func (h Hooks) All() []*Hook {
+	all := []*Hook{h.Master, h.Backup, h.Fault, h.Stop, h.Deleted, h.LowerPriority, h.Any}
+	return slices.DeleteFunc(all, func(one *Hook) bool { return one == nil })
+}
+
 // A SyncGroup is a vrrp_sync_group block with at least one instance.
 type SyncGroup struct {
 	Pos     Pos

@@ -79,10 +79,9 @@ func (r *record) before(s Subject) State {
 func (r *record) reached(now Present) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	in, before := now.Hooks, len(r.content.Runs)
-	inFile := []*config.Hook{in.Master, in.Backup, in.Fault, in.Stop, in.Deleted, in.LowerPriority, in.Any}
+	inFile, before := now.Hooks.All(), len(r.content.Runs)
 	r.content.Runs = slices.DeleteFunc(r.content.Runs, func(run api.Hook) bool {
-		kept := slices.ContainsFunc(inFile, func(h *config.Hook) bool { return h != nil && h.Keyword == run.Hook })
+		kept := slices.ContainsFunc(inFile, func(h *config.Hook) bool { return h.Keyword == run.Hook })
 		return run.Kind == now.Kind && run.Name == now.Name && !kept
 	})
 	if r.content.Reached[now.key()] != now.State || len(r.content.Runs) < before {

@@ -71,10 +71,8 @@ func ownPrograms(file *config.Config) (paths []string) {
 		}
 	}
 	addHooks := func(all config.Hooks) {
-		for _, h := range []*config.Hook{all.Master, all.Backup, all.Fault, all.Stop, all.Deleted, all.LowerPriority, all.Any} {
-			if h != nil {
-				add(h.Argv)
-			}
+		for _, h := range all.All() {
+			add(h.Argv)
 		}
 	}
 	for _, s := range file.Scripts {
