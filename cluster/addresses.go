@@ -182,7 +182,7 @@ func (n *Node) findLeader(ctx context.Context) (id, address string) {
 		case errors.As(a.err, &refused) && refused.Code == state.CodeRemoved:
 			n.status.removed.Store(true)
 			if n.outdated() == nil { // the recovery finding is more informative
-				n.setPhase("%s; %s", refused.Message, refused.Hint)
+				n.enterPhase(phase{text: refused.Message + "; " + refused.Hint, removal: refused.Message})
 			}
 			return "", ""
 		case ctx.Err() != nil:

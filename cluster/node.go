@@ -173,10 +173,13 @@ type startup struct {
 // joinStatus says why a node is not a member.
 type joinStatus struct {
 	// phase describes what a node that is not yet a member is waiting for.
-	phase atomic.Pointer[string]
+	phase atomic.Pointer[phase]
 	// removed is set when a member has replied that this node was removed.
 	removed atomic.Bool
 }
+
+// A phase has the results of Node.Phase and Node.Removal.
+type phase struct{ text, removal string }
 
 // OpenNode opens the listening port and the logs. The node does nothing until Run is called.
 func OpenNode(o Options) (*Node, error) {
@@ -374,7 +377,16 @@ func (n *Node) Self() store.Identity { return n.opts.Identity }
 // Phase describes what a node that is not yet a member is waiting for, or returns "".
 func (n *Node) Phase() string {
 	if p := n.status.phase.Load(); p != nil {
-		return *p
+		return p.text
+	}
+	return ""
+}
+
+// Removal returns a member's message that this node was removed, if that is the present Phase. It lacks the hint that
+// Phase has.
+func (n *Node) Removal() string {
+	if p := n.status.phase.Load(); p != nil {
+		return p.removal
 	}
 	return ""
 }
@@ -386,13 +398,16 @@ func (n *Node) Removed() bool {
 }
 
 func (n *Node) setPhase(format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
-	old := n.status.phase.Swap(&text)
-	if old != nil && *old == text || old == nil && text == "" {
+	n.enterPhase(phase{text: fmt.Sprintf(format, args...)})
+}
+
+func (n *Node) enterPhase(p phase) {
+	old := n.status.phase.Swap(&p)
+	if old != nil && *old == p || old == nil && p.text == "" {
 		return
 	}
-	if text != "" && n.waits.News(text, time.Now()) {
-		n.log.Info("waiting", "reason", text)
+	if p.text != "" && n.waits.News(p.text, time.Now()) {
+		n.log.Info("waiting", "reason", p.text)
 	}
 	n.changed.Notify()
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/policy/cause"
 	"github.com/raftvip/raftvip/internal/sys/sysctl"
 )
 
@@ -104,7 +105,7 @@ func (s Service) AwaitsMove() bool { return s.Cause == ServiceStopped || s.Cause
 // WhatHappened describes the Cause for the history.
 func (s Service) WhatHappened() string {
 	if s.IsCheck() {
-		return "the check failed (" + s.Detail + ")"
+		return cause.CheckFailed + " (" + s.Detail + ")"
 	}
 	return s.Name + " " + s.Cause.Phrase()
 }

@@ -24,7 +24,9 @@ type Status struct {
 	// Health says whether clients are served. It follows from Problems.
 	Health Health `json:"health,omitzero"`
 	// Phase says what the node is waiting for if it is not a member yet, and is otherwise "".
-	Phase   string  `json:"phase,omitempty"`
+	Phase string `json:"phase,omitempty"`
+	// Removal is set if the cluster has told this node that it was removed. It is Phase without its hint.
+	Removal string  `json:"removal,omitempty"`
 	Cluster Cluster `json:"cluster"`
 	Groups  []Group `json:"groups"`
 	Nodes   []Node  `json:"nodes"`

@@ -58,7 +58,7 @@ func (srv *Server) status(viewOf func(GroupView) ownershipView, ask func() map[s
 	}
 	self := srv.Node.Self()
 	st := api.Status{
-		API: api.Version, Program: srv.Program, Phase: srv.Node.Phase(),
+		API: api.Version, Program: srv.Program, Phase: srv.Node.Phase(), Removal: srv.Node.Removal(),
 		Node:    api.Self{Name: self.Name, ID: self.NodeID, Address: srv.Node.Advertise(), Started: srv.Started.Format(time.RFC3339)},
 		Cluster: srv.clusterStatus(s, standing, seen),
 		Guard:   srv.guardStatus(),

@@ -2,23 +2,23 @@ package verdict
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 )
 
-// removedFix ends the phase of a node that was removed.
+// removedFix is the next step on a node that was removed.
 var removedFix = state.RemovedRefusal(state.RemovedNode{}).Hint
 
 // nextSteps replaces the general fixes that would mislead in this state. It runs after all rules.
 func nextSteps(j *judge) {
 	admitted := slices.IndexFunc(j.Nodes, func(n api.Node) bool { return n.Name != j.Node.Name })
+	wasRemoved := j.Removal != "" && !j.isFencedOff()
 	for i := range j.List {
 		switch p := &j.List[i]; {
-		case strings.HasSuffix(p.Text, "; "+removedFix):
-			p.Text, p.Fix = strings.TrimSuffix(p.Text, "; "+removedFix), removedFix
+		case wasRemoved && (p.Code == noCluster.code || p.Code == joining.code):
+			p.Fix = removedFix
 		case p.Code == ownerUnknown.code && (NoQuorum.In(j.List) || leftOut.In(j.List)): // their fixes bring the addresses back
 			p.Fix = ""
 		case p.Fix == oneVoter.fix && admitted >= 0:
@@ -36,7 +36,7 @@ func admittedFix(n api.Node) string {
 
 // FormerMember reports whether the node of a status was removed, or left out of a recovery. Its view of the cluster is out of date.
 func FormerMember(st *api.Status) bool {
-	return strings.HasSuffix(st.Phase, removedFix) ||
+	return st.Removal != "" ||
 		slices.ContainsFunc(st.Findings, func(f identity.Finding) bool { return f.Node == st.Node.ID && f.Kind == identity.FindingSucceeded })
 }
 

@@ -39,10 +39,12 @@ func Fenced(findings []identity.Finding, id string) bool {
 	return slices.ContainsFunc(findings, func(f identity.Finding) bool { return f.Node == id && f.Kind != identity.FindingDiverged })
 }
 
+func (j *judge) isFencedOff() bool { return j.Cluster.Leader == "" && Fenced(j.Findings, j.Node.ID) }
+
 // unlessFenced returns why, or a reference to the identity problem that cuts this node off.
 func (j *judge) unlessFenced(why string) string {
 	switch {
-	case j.Cluster.Leader != "" || !Fenced(j.Findings, j.Node.ID):
+	case !j.isFencedOff():
 		return why
 	case FormerMember(j.Status):
 		return "it is no longer a member"

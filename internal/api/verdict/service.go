@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -30,7 +31,7 @@ func ownership(j *judge) {
 	if leaderless {
 		j.Add(NoLeader, j.Node.Name, "this node knows no leader")
 	}
-	switch phase := j.unlessFenced(j.Phase); {
+	switch phase := j.unlessFenced(cmp.Or(j.Removal, j.Phase)); {
 	case j.Phase != "" && leaderless:
 		j.Add(noCluster, j.Node.Name, "this node is not in a cluster: %s", phase)
 		return

@@ -56,3 +56,18 @@ func TestServicesSurviveTheirText(t *testing.T) {
 		}
 	}
 }
+
+func TestReasonSaysWhetherAServiceIsExplained(t *testing.T) {
+	for reason, want := range map[string]bool{
+		"service haproxy is down on lb1; the best eligible node is lb2":                  false,
+		"service haproxy is down on lb1; the best eligible node is lb2; haproxy crashed": true,
+		"service a, b is down on lb1; b was stopped":                                     true,
+		"check http://h/ fails on lb1; the best eligible node is lb2":                    false,
+		"check http://h/ fails on lb1; the check failed (status 503)":                    true,
+		"fault of lb1; the check failed":                                                 false,
+	} {
+		if got := Parse(reason).Explained; got != want {
+			t.Errorf("%q: explained is %v", reason, got)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package cause
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -12,8 +13,10 @@ type Facts struct {
 	// Services names the tracked services and the check URL for whose failure the group has moved.
 	Services []string
 	// Fate is the clause that says what happened to the first service, such as "haproxy crashed", or "".
-	Fate   string
-	Delays map[Delay]time.Duration
+	Fate string
+	// Explained is set if a clause says what happened to any of Services.
+	Explained bool
+	Delays    map[Delay]time.Duration
 }
 
 // Parse reads a reason that any version has stored or sent. No other code may look into a reason.
@@ -27,6 +30,7 @@ func Parse(reason string) (f Facts) {
 		if f.Fate == "" && len(f.Services) > 0 && strings.HasPrefix(clause, f.Services[0]+" ") {
 			f.Fate = clause
 		}
+		f.Explained = f.Explained || explains(clause, f.Services)
 		if kind, length := delayIn(clause); length != 0 {
 			if f.Delays == nil {
 				f.Delays = make(map[Delay]time.Duration)
@@ -35,6 +39,15 @@ func Parse(reason string) (f Facts) {
 		}
 	}
 	return f
+}
+
+// CheckFailed begins the clause that says what happened to the check URL.
+const CheckFailed = "the check failed"
+
+func explains(clause string, services []string) bool {
+	return slices.ContainsFunc(services, func(name string) bool {
+		return strings.HasPrefix(clause, name+" ") || strings.HasPrefix(clause, CheckFailed)
+	})
 }
 
 // Of returns the cause that Parse finds.

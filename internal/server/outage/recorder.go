@@ -173,8 +173,8 @@ func (r *recorder) explainMove(ctx context.Context, t Group, reports map[string]
 		began := m.At.Add(-time.Duration(s.Unnoticed * float64(time.Second)))
 		r.outages.add(outage{group: t.Name, node: m.From, reason: "on the owner " + m.From + ", " + happened, from: began, until: m.At})
 	}
-	if note := strings.Join(causes, ", "); !strings.Contains(m.Reason, note) {
-		r.write(ctx, t, state.Command{Note: &state.NoteCommand{Group: t.Name, To: m.To, Note: note}})
+	if len(causes) > 0 && !facts.Explained {
+		r.write(ctx, t, state.Command{Note: &state.NoteCommand{Group: t.Name, To: m.To, Note: strings.Join(causes, ", ")}})
 	}
 }
 
