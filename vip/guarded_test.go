@@ -92,7 +92,7 @@ func TestResourceExhaustionKeepsAnAddedAddress(t *testing.T) {
 	})
 }
 
-// What is to be taken off again and cannot be deleted is not let be.
+// The Keeper retries the deletion of an address that has lost its guard.
 func TestUnguardedAddressThatCannotBeDeletedIsRetried(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		lost := false
@@ -131,8 +131,8 @@ func TestUnguardedAddressThatCannotBeDeletedIsRetried(t *testing.T) {
 	})
 }
 
-// Neither a refresh of lifetimes nor a place further back leaves an address where the
-// guard was lost meanwhile: both put it there, whether it was there or not.
+// A refresh of lifetimes and a reordering both add the address again. If the guard is lost
+// meanwhile, the Keeper must remove it.
 func TestAddressIsRemovedIfTheGuardIsLostDuringARefresh(t *testing.T) {
 	for name, change := range map[string]func(b *bench){
 		"refresh": func(*bench) { time.Sleep(11 * time.Second) },

@@ -96,3 +96,16 @@ func TestAnEventReadsOnlyItsLink(t *testing.T) {
 		}
 	})
 }
+
+func TestLinksLackTheAddressesThatRaftvipHasAdded(t *testing.T) {
+	address := func(prefix string, protocol uint8) vip.KernelAddress {
+		return vip.KernelAddress{Prefix: netip.MustParsePrefix(prefix), Protocol: protocol}
+	}
+	operators := address("127.0.0.1/8", 0)
+	h := &crowdedHost{links: []vip.Link{{Name: Loopback, Addresses: []vip.KernelAddress{
+		operators, address("192.0.2.10/32", vip.AddrProtocol), address("192.0.2.11/32", LoopbackProtocol),
+	}}}}
+	if got := NewLinks(h, slog.New(slog.DiscardHandler)).Current()[0].Addresses; !reflect.DeepEqual(got, []vip.KernelAddress{operators}) {
+		t.Errorf("the link has %v, want only %v", got, operators)
+	}
+}
