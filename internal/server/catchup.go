@@ -39,7 +39,8 @@ func (srv *Server) askIndex(ctx context.Context) (index uint64, err error) {
 	for range indexAttempts {
 		attempt, cancel := context.WithTimeout(ctx, leaderWait/indexAttempts)
 		index, err = askLeader(attempt, srv, api.PathIndex, struct{}{}, srv.readIndex)
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			return index, nil
 		}
 	}

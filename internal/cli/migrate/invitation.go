@@ -49,15 +49,21 @@ func (in invitation) differsInNames(c *config.Config) bool {
 	return own.rest == in.naming.rest && own.names != in.naming.names
 }
 
+// namingOf renames each instance after a hash of its content. The renamed instances give the digest of all but the
+// names. The map from each name to that hash gives the digest of the names.
 func namingOf(c *config.Config) naming {
 	names, nameless := placement.Content{}, placement.InstancesOf(c)
 	for i, in := range nameless {
-		name := in.Name
-		in.Name, in.Group = "", state.DefaultGroup // a group may be named after its instance
-		in.Name = placement.ContentOf([]state.Instance{in}, 0).Hash()
-		names[name], nameless[i] = in.Name, in
+		nameless[i] = namedByContent(in)
+		names[in.Name] = nameless[i].Name
 	}
-	return naming{names.Hash()[:4], placement.ContentOf(nameless, placement.HeartbeatOf(c)).Hash()[:4]}
+	return naming{names: names.Hash()[:4], rest: placement.ContentOf(nameless, placement.HeartbeatOf(c)).Hash()[:4]}
+}
+
+func namedByContent(in state.Instance) state.Instance {
+	in.Name, in.Group = "", state.DefaultGroup // a group may be named after its instance
+	in.Name = placement.ContentOf([]state.Instance{in}, 0).Hash()
+	return in
 }
 
 // matches reports whether a file agrees with that of the inviting machine, as far as is known.
