@@ -23,7 +23,7 @@ func pastOutages() map[*siteKind][]siteCase {
 	return map[*siteKind][]siteCase{
 		backendsSite:     {{noChore, theOwner, powerLoss}},
 		routersSite:      {{noChore, theOwner, powerLoss}, {removeLAN, theStandby, pulledCable}},
-		hostNamesSite:    {{noChore, theOwner, pulledCable}},
+		hostNamesSite:    {{noChore, theOwner, pulledCable.compared()}},
 		peersSite:        {{restartSwitch, theOwner, deadPort}, {restartSwitch, theOwner, pulledCable.compared()}},
 		largeTablesSite:  {{runDoctor, theOwner, deadService}, {idleWhile, theOwner, powerLoss}},
 		privateCloudSite: {{noChore, theOwner, standbysSecondCable}},
