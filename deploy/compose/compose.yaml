@@ -1,4 +1,4 @@
-# An application behind a virtual address. The file is the same on both hosts: docs/compose.md.
+# An application behind a virtual address. The file is the same on both hosts: docs/container.md.
 services:
   app:
     image: nginx:stable

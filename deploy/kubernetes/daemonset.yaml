@@ -1,4 +1,4 @@
-# raftvip on the control-plane nodes of a cluster that runs already: docs/kubernetes-pods.md.
+# raftvip on the control-plane nodes of a cluster that runs already: docs/kubernetes.md.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

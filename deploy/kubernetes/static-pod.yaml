@@ -1,4 +1,4 @@
-# raftvip as a static pod for the control-plane address of kubeadm or k3s: docs/kubernetes-pods.md.
+# raftvip as a static pod for the control-plane address of kubeadm or k3s: docs/kubernetes.md.
 apiVersion: v1
 kind: Pod
 metadata:

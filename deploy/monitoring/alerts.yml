@@ -26,7 +26,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No node serves the addresses of group {{ $labels.group }}
-          description: No node knows an owner. "raftvip status" on any node says why; docs/operations.md "No quorum".
+          description: No node knows an owner. "raftvip status" on any node says why; docs/recovery.md "No quorum".
 
       - alert: RaftvipNoLeader
         # A stand-in of a pair serves without a leader.
@@ -35,7 +35,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The cluster has no quorum
-          description: Bring a voter back; "raftvip node list" shows which are unreachable. docs/operations.md "No quorum".
+          description: Bring a voter back; "raftvip node list" shows which are unreachable. docs/recovery.md "No quorum".
 
       - alert: RaftvipTwoOwners
         expr: sum by (job, group) (raftvip_group_owner) > 1
@@ -176,7 +176,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The file of {{ $labels.instance }} differs from the cluster's configuration
-          description: '"raftvip config diff" there shows it. docs/operations.md "A file differs from the cluster".'
+          description: '"raftvip config diff" there shows it. docs/recovery.md "A file differs from the cluster".'
 
       - alert: RaftvipCertificate
         expr: max by (job) (raftvip_problems{code=~"certificate-.*"}) > 0
@@ -199,7 +199,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A node was cloned or restored to an older state, or its state has diverged
-          description: The node may not vote. docs/operations.md "A node moves to another machine, or was copied".
+          description: The node may not vote. docs/recovery.md "A node moves to another machine, or was copied".
 
       - alert: RaftvipLeftOut
         expr: max by (job, instance) (raftvip_problems{code="left-out"})
@@ -207,7 +207,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The cluster was recovered without {{ $labels.instance }}
-          description: Run "raftvip reset" there, and let it join again. docs/operations.md "Quorum lost for good".
+          description: Run "raftvip reset" there, and let it join again. docs/recovery.md "Quorum lost for good".
 
       - alert: RaftvipMovesOften
         expr: round(max by (job, group) (sum without (reason) (increase(raftvip_group_takeovers_total[1h])))) > 6

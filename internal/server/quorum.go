@@ -32,7 +32,7 @@ const (
 // noQuorumFix is what to do when there is no quorum.
 const noQuorumFix = "to get the addresses back, start the missing nodes; if they run, see their status, or give their new addresses to raftvip node peers; " +
 	"only if they are off and stay off, run raftvip recover (about 20 s; they must then join again); " +
-	"next time, let one leave first, or use VRRP (docs/operations.md#the-last-of-three)"
+	"next time, let one leave first, or use VRRP (docs/recovery.md#the-last-of-three)"
 
 // A QuorumWatch logs, on every remaining node and once per change, that the cluster has no quorum
 // and which voters are missing.

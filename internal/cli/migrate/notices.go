@@ -121,7 +121,7 @@ func lostFailover(c *config.Config, cloud machine.Platform) (n notice, lost bool
 	const useRegister = `write "tiebreak ssh://USER@HOST/DIR" ` + intoRaftBlock + ", and give them its key (docs/registers.md)"
 	n.fix = useRegister + "; " + orForce
 	if suitsDriver(c, cloud) {
-		n.fix = fmt.Sprintf(`migrate both machines with --force, and then run "raftvip set --cloud %s" (%s, and "In a cloud" in docs/migration.md); or %s`,
+		n.fix = fmt.Sprintf(`migrate both machines with --force, and then run "raftvip set --cloud %s" (%s, and "In a cloud" in docs/migration-reference.md); or %s`,
 			cloud.Driver(), cloud.Page(), useRegister)
 	}
 	if cloud != "" {

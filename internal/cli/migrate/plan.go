@@ -75,7 +75,7 @@ func (m *Migration) survey(ctx context.Context) error {
 func (m *Migration) load(text []byte) error {
 	c, diags := config.LoadBytes(configfile.MigratedPath, text, config.System(config.Options{Stage: config.StageBeside, KeepsName: m.old.Alias}))
 	if c == nil {
-		return api.WithHint(&configfile.ConfigError{Diagnostics: diags}, "nothing was changed; docs/keepalived-differences.md lists what raftvip refuses")
+		return api.WithHint(&configfile.ConfigError{Diagnostics: diags}, `nothing was changed; "Reading the file" in docs/migration-reference.md lists what raftvip refuses`)
 	}
 	if len(c.Instances) == 0 {
 		return fmt.Errorf("%s has no vrrp_instance", m.old.File)

@@ -45,7 +45,7 @@ type service struct {
 
 // choose picks the keepalived to replace. host is the short host name.
 func choose(running []keepalived.Process, host string) (p keepalived.Process, err error) {
-	const byHand = `see "By hand" in docs/migration.md`
+	const byHand = `see "By hand" in docs/migration-reference.md`
 	running = slices.DeleteFunc(running, func(p keepalived.Process) bool { return !p.VRRP })
 	if len(running) == 0 {
 		return p, api.WithHint(errors.New("no keepalived or hapee-vrrp runs VRRP on this machine"), `start it first, or set up a new cluster with "raftvip init"`)
@@ -93,7 +93,7 @@ func (m *Migration) resume() (begun bool, err error) {
 	}
 	if m.old, err = recorded(text); err != nil {
 		err = fmt.Errorf("%s: the line %q is missing or damaged: %w", configfile.MigratedPath, recordMark, err)
-		return false, api.WithHint(err, `copy that file from the other machine, or see "A damaged migrated.conf" in docs/migration.md`)
+		return false, api.WithHint(err, `copy that file from the other machine, or see "A damaged migrated.conf" in docs/migration-reference.md`)
 	}
 	return true, m.load(text)
 }

@@ -62,7 +62,7 @@ func (m *Migration) lanNotices(ctx context.Context, gateway string) (all []notic
 			n = notice{fmt.Sprintf(noFailover+"interface %s does not use ARP", in.Interface), setRegister}
 		case lan.RoutedPeer.IsValid():
 			n = notice{fmt.Sprintf("a pair may not fail over when its owner loses power, because the peer %s is behind a router", lan.RoutedPeer),
-				setRegister + `; or see "In a cloud" in docs/migration.md`}
+				setRegister + `; or see "In a cloud" in docs/migration-reference.md`}
 		case lan.SilentGateway.IsValid():
 			n = notice{fmt.Sprintf(noFailover+"the gateway %s does not answer on %s", lan.SilentGateway, in.Interface),
 				"repair the gateway; or after the migration, run: raftvip tiebreak set lan gateway none"}

@@ -8,7 +8,7 @@ import (
 )
 
 // The most ARP frames that a node with one address may send in a second, from the default timeout up: after one
-// fault, and after several. No frame that a lease waits for is held back. docs/pair.md has both numbers.
+// fault, and after several. No frame that a lease waits for is held back. docs/tiebreakers.md has both numbers.
 const maxARPAfterOne, maxARP = 15, 25
 
 // servedWithin is how long VRRP may serve an address that raftvip does not. That time starts no

@@ -52,7 +52,7 @@ func TestEngineCompose(t *testing.T) {
 		})
 	}
 	const status = "docker compose exec -T raftvip raftvip status"
-	g := f.guide("docs/compose.md")
+	g := f.guide("docs/container.md").from("## Docker Compose")
 	g.next()
 	servedBy("192.0.2.10", "lb1")
 	g.next()

@@ -67,7 +67,7 @@ func TestContainerGuide(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 3)
 	f.withPodman()
-	g := f.guide("docs/container.md")
+	g := f.guide("docs/container.md").upTo("## Docker Compose")
 	g.rest()
 	const raftvip = "podman exec raftvip raftvip"
 	for _, m := range f.machines {

@@ -36,7 +36,7 @@ var (
 	raised    = outcome{"BACKUP_PRIORITY MASTER", "BACKUP", "lb1"}
 )
 
-// events are all, in their order. docs/keepalived-differences.md has them, too.
+// events are all, in their order. docs/migration-reference.md has them, too.
 var events = []event{
 	{what: "a check fails", do: func(t *testing.T, _ *Cluster, lb1 *teller) { lb1.touch(t, "bad") }, keepalived: fault},
 	{what: "the check succeeds again", do: func(t *testing.T, _ *Cluster, lb1 *teller) { lb1.remove(t, "bad") }, keepalived: recovered},
@@ -210,7 +210,7 @@ func (b *teller) tellsOf(t *testing.T, what string, priority int, changes string
 
 // TestDifferencesPageListsWhatDiffers: the page for users has what differs, and what does not.
 func TestDifferencesPageListsWhatDiffers(t *testing.T) {
-	same := "In these events both tell the same, and the same machine answers:\n\n"
+	same := "In these events both run the same hooks, and the same machine answers:\n\n"
 	differs := "| What happens to lb1 | keepalived | raftvip | Why |\n| --- | --- | --- | --- |\n"
 	for _, e := range events {
 		if e.why == "" {
@@ -219,10 +219,10 @@ func TestDifferencesPageListsWhatDiffers(t *testing.T) {
 			differs += fmt.Sprintf("| %s | %s | %s | %s |\n", e.what, e.keepalived, e.raftvip, e.why)
 		}
 	}
-	page := string(get[[]byte](t)(os.ReadFile("../../../docs/keepalived-differences.md")))
+	page := string(get[[]byte](t)(os.ReadFile("../../../docs/migration-reference.md")))
 	for _, part := range []string{same, differs} {
 		if !strings.Contains(page, "\n\n"+part+"\n") {
-			t.Errorf("docs/keepalived-differences.md must have this paragraph:\n%s", part)
+			t.Errorf("docs/migration-reference.md must have this paragraph:\n%s", part)
 		}
 	}
 }
@@ -232,9 +232,9 @@ func (o outcome) String() string {
 	var told []string
 	for _, node := range []struct{ name, changes string }{{"lb1", o.lb1}, {"lb2", o.lb2}} {
 		if node.changes == "" {
-			told = append(told, node.name+" tells nothing")
+			told = append(told, node.name+" runs no hook")
 		} else {
-			told = append(told, node.name+" tells "+strings.ReplaceAll(node.changes, " ", ", "))
+			told = append(told, node.name+" reports "+strings.ReplaceAll(node.changes, " ", ", "))
 		}
 	}
 	verb := " answers"

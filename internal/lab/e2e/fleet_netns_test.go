@@ -134,6 +134,7 @@ type guide struct {
 	*fleet
 	// on has the machines of each prompt. Commands without a prompt run on the first machine.
 	on     map[string][]*netlab.Machine
+	page   string
 	blocks [][]typedCommand
 	token  string // the last join token that a command printed
 }
@@ -142,7 +143,7 @@ type guide struct {
 // block out.
 func (f *fleet) guide(page string) *guide {
 	f.t.Helper()
-	g := &guide{fleet: f, blocks: runnableBlocks(f.t, filepath.Join(repository, page))}
+	g := &guide{fleet: f, page: page, blocks: runnableBlocks(f.t, filepath.Join(repository, page))}
 	g.on = map[string][]*netlab.Machine{"all": f.machines, "": f.machines[:1]}
 	for i, m := range f.machines {
 		g.on[m.Name] = f.machines[i : i+1]
@@ -153,6 +154,28 @@ func (f *fleet) guide(page string) *guide {
 		}
 	})
 	return g
+}
+
+// upTo and from limit a guide to one side of a heading, for a page that two tests share.
+func (g *guide) upTo(heading string) *guide {
+	above, _ := g.cut(heading)
+	g.blocks = runnableIn(above)
+	return g
+}
+
+func (g *guide) from(heading string) *guide {
+	_, below := g.cut(heading)
+	g.blocks = runnableIn(below)
+	return g
+}
+
+func (g *guide) cut(heading string) (above, below string) {
+	g.t.Helper()
+	above, below, found := strings.Cut(string(get[[]byte](g.t)(os.ReadFile(filepath.Join(repository, g.page)))), "\n"+heading+"\n")
+	if !found {
+		g.t.Fatalf("%s has no heading %q", g.page, heading)
+	}
+	return above, below
 }
 
 // take returns the next block, for a test that runs it by itself.

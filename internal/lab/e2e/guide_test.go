@@ -86,7 +86,11 @@ func (c typedCommand) runnable() bool {
 // runnableBlocks returns the blocks of a file that have a command for a test to type.
 func runnableBlocks(t *testing.T, file string) [][]typedCommand {
 	t.Helper()
-	return slices.DeleteFunc(commandBlocks(string(get[[]byte](t)(os.ReadFile(file)))), func(block []typedCommand) bool {
+	return runnableIn(string(get[[]byte](t)(os.ReadFile(file))))
+}
+
+func runnableIn(text string) [][]typedCommand {
+	return slices.DeleteFunc(commandBlocks(text), func(block []typedCommand) bool {
 		return !slices.ContainsFunc(block, typedCommand.runnable)
 	})
 }

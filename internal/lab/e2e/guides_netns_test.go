@@ -38,7 +38,7 @@ func TestOperationsGuide(t *testing.T) {
 	f.install()
 	lb1, lb2, lb3, lb4 := f.machines[0], f.machines[1], f.machines[2], f.machines[3]
 	f.found(f.machines[:3], "--vip 192.0.2.10/24 --drain 7s --timeout 500ms")
-	g := f.guide("docs/operations.md")
+	g := f.guide("docs/recovery.md")
 
 	must(t, lb1.PowerOff())
 	must(t, lb2.PowerOff())
@@ -48,7 +48,7 @@ func TestOperationsGuide(t *testing.T) {
 
 	must(t, lb3.WriteFile(ownFile, "vrrp_instance default {\n notify_master \"/bin/touch /run/hooked\"\n}\n", 0o640))
 	f.run(lb3, "raftvip reload")
-	g.next()
+	f.guide("docs/operations.md").next()
 	must(t, lb4.Install(lb3.Path("/root/lb.backup"), "/root/lb.backup", 0o600))
 	must(t, lb3.PowerOff())
 	g.on["new"] = f.machines[3:]
@@ -60,7 +60,9 @@ func TestOperationsGuide(t *testing.T) {
 	g.on[""] = g.on["new"]
 	g.next()
 
-	g.next()
+	rename := f.guide("docs/migration-reference.md")
+	rename.on[""] = g.on["new"]
+	rename.next()
 	f.run(lb4, "systemctl show --property Id keepalived | grep raftvip && systemctl reload keepalived")
 }
 

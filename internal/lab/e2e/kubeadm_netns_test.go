@@ -48,7 +48,7 @@ func TestEngineKubeadm(t *testing.T) {
 	f.withKubeadm()
 	f.judgeP1()
 	g := f.guide("docs/kubernetes.md")
-	g.blocks = append(blocksOf(t, "docs/kubernetes.md"), blocksOf(t, "docs/kubernetes-pods.md")...)
+	g.blocks = blocksOf(t, "docs/kubernetes.md")
 	setUp, initialise, reset, staticPod, daemonSet := g.take(), g.take(), g.take(), g.take(), g.take()
 	typeIn := func(block []typedCommand) {
 		for _, c := range block {

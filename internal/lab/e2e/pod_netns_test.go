@@ -115,7 +115,7 @@ func fakeAPIServer(t *testing.T, m *netlab.Machine) *atomic.Bool {
 	return ready
 }
 
-// TestKubernetesGuideWithPodman follows docs/kubernetes-pods.md with Podman in the kubelet's place. The address
+// TestKubernetesGuideWithPodman follows the pods of docs/kubernetes.md with Podman in the kubelet's place. The address
 // answers before an API server is ready, and later follows a ready one.
 func TestKubernetesGuideWithPodman(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
@@ -133,7 +133,7 @@ func TestKubernetesGuideWithPodman(t *testing.T) {
 	}
 	const staticPod = "/etc/kubernetes/manifests/raftvip.yaml"
 
-	f.guide("docs/kubernetes-pods.md").rest()
+	f.guide("docs/kubernetes.md").from("## In pods").rest()
 	// No pod is ready before all peers run.
 	awaitProbes := []func(){f.runPod(f.machines[0], staticPod), f.runPod(f.machines[1], staticPod), f.runPod(f.machines[2], "/daemonset.yaml")}
 	for i, m := range f.machines {

@@ -1,5 +1,5 @@
 // Package stopbudget has the time limits of a stopping daemon, so that their sum can be held against
-// what a service manager allows. docs/stopping.md describes them for operators.
+// what a service manager allows. docs/timing.md describes them for operators.
 package stopbudget
 
 import "time"
