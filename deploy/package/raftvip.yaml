@@ -12,7 +12,8 @@ description: |
   virtual IP addresses that survive without multicast
   Two or more machines form a Raft group over TCP; its leader owns the virtual
   IP addresses. It takes the place of keepalived and reads its configuration.
-  The kernel enforces that an address answers on one machine only.
+  The kernel stops answering for an address when the daemon dies or freezes.
+  safety.md has the exact guarantee, and its exceptions for pairs and clouds.
 contents:
   - src: ${STAGE}/usr
     dst: /usr

@@ -16,7 +16,7 @@ var update = flag.Bool("update", false, "give new messages their IDs, and write 
 
 const (
 	docs      = "../../../docs/log-messages.md"
-	tableHead = "| ID | Level | Message | From |\n| --- | --- | --- | --- |\n"
+	tableHead = "| ID | Level | Message |\n| --- | --- | --- |\n"
 )
 
 func idAt(line int) string { return fmt.Sprintf("RV%04d", line+1) }
@@ -56,7 +56,7 @@ func TestCatalog(t *testing.T) {
 	for _, e := range entries {
 		list += strings.TrimSpace(e.id+" "+e.text) + "\n"
 		if u, ok := used[e.text]; ok {
-			want += fmt.Sprintf("| %s | %s | `%s` | %s |\n", e.id, strings.Join(u.levels, ", "), e.text, strings.Join(u.packages, ", "))
+			want += fmt.Sprintf("| %s | %s | `%s` |\n", e.id, strings.Join(u.levels, ", "), e.text)
 		}
 	}
 	if *update {
