@@ -29,7 +29,8 @@ Without --check, the first exit code that applies is returned:
 
   4  this node knows no leader, and does not stand in for its peer
   5  no node owns the addresses
-  6  this node cannot tell which node owns them
+  6  this node cannot tell which node owns them, no node may own them, or a cloud's
+     standby does not replace a silent owner
   7  a node that is not the owner has an address and its guard does not block it,
      or another machine claimed an address within the last 30 s
   8  the owner does not serve one of the addresses, or the network delivers
