@@ -293,6 +293,24 @@ func TestNodeWithoutItsServiceLeavesTheAddressWithAStranger(t *testing.T) {
 	}
 }
 
+func TestUnassignedAddressIsTakenBackOnlyOnceAServiceRuns(t *testing.T) {
+	testutil.Long(t)
+	inCloud(t, daemontest.File(100), func(p cloudPair) {
+		p.track("haproxy")
+		for _, m := range slices.Backward(p.Machines) {
+			m.Units.Set("haproxy", false)
+			time.Sleep(3 * time.Second)
+		}
+		p.Cloud.Assign(daemontest.VIP, "")
+		time.Sleep(recovery)
+		if moves, _ := p.Cloud.Counts(); moves > 0 {
+			p.t.Fatalf("%d moves", moves)
+		}
+		p.b.Units.Set("haproxy", true)
+		p.ends(15*time.Second, p.b, 1)
+	})
+}
+
 func TestRestartedNodeAsksOnlyWithASignOfItsService(t *testing.T) {
 	testutil.Long(t)
 	restartSlowly := func(m *daemontest.Machine) {
