@@ -23,11 +23,12 @@ MAINTAINER ?= raftvip maintainers <maintainers@raftvip.example>
 NFPM       := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 GOMOD_SBOM := github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 
-# Between releases, 1.2.0-dev becomes 1.2.0~dev.DATE.COMMIT. Package managers sort that by its date, and before 1.2.0.
-DEV_SUFFIX       = $(shell git log -1 --abbrev=9 --format=.%cd.%h --date=format:%Y%m%d%H%M%S)
-PACKAGE_VERSION ?= $(subst -,~,$(RELEASE))$(if $(filter %-dev,$(RELEASE)),$(DEV_SUFFIX))
 # The time of every file in what is released, so that the same commit gives the same bytes.
-SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
+# A source archive has no history, but its files have the time of the commit.
+SOURCE_DATE_EPOCH ?= $(shell $(if $(CHECKOUT),git log -1 --format=%ct,stat -c %Y go.mod))
+# Between releases, 1.2.0-dev becomes 1.2.0~dev.DATE.COMMIT. Package managers sort that by its date, and before 1.2.0.
+DEV_SUFFIX       = .$(shell date --utc --date=@$(SOURCE_DATE_EPOCH) +%Y%m%d%H%M%S)$(if $(COMMIT),.$(COMMIT))
+PACKAGE_VERSION ?= $(subst -,~,$(RELEASE))$(if $(filter %-dev,$(RELEASE)),$(DEV_SUFFIX))
 export PACKAGE_VERSION SOURCE_DATE_EPOCH MAINTAINER
 
 .PHONY: manual install deb packages package images release reproducible lint-packages test-packages $(PROGRAMS:%=install-%)

@@ -43,12 +43,13 @@ func TestPackageInstallsUpgradesAndPurges(t *testing.T) {
 	}
 }
 
-// packagesOf builds a package of each version, for this machine's processor.
+// packagesOf builds a package of each version from a source archive, for this machine's processor.
 func packagesOf(t *testing.T, format string, versions ...string) (files []string) {
 	t.Helper()
+	source := sourceArchive(t)
 	for _, v := range versions {
 		dir := t.TempDir()
-		cmd := exec.Command("make", "-C", filepath.Join("..", "..", ".."), map[string]string{"deb": "deb", "rpm": "packages"}[format], "DIST="+dir, "PROGRAMS=raftvip",
+		cmd := exec.Command("make", "-C", source, map[string]string{"deb": "deb", "rpm": "packages"}[format], "DIST="+dir, "PROGRAMS=raftvip",
 			"ARCHES="+get[string](t)(goarch()), "FORMATS="+format, "PACKAGE_VERSION="+v)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
