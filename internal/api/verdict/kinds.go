@@ -180,5 +180,8 @@ func (k *Kind) In(problems []api.Problem) bool {
 	return slices.ContainsFunc(problems, func(p api.Problem) bool { return p.Code == k.code })
 }
 
+// Codes returns the codes of all kinds.
+func Codes() []string { return slices.Clone(codes) }
+
 // KindOf returns the kind of a problem, or the zero Kind if a newer daemon reported it.
 func KindOf(p api.Problem) Kind { return *cmp.Or(kinds[p.Code], new(Kind)) }

@@ -2,8 +2,8 @@
 // data written by an older version stays readable. It contains only tests.
 //
 // The files in testdata/surface list the released commands, flags, configuration keywords, routes,
-// JSON fields, metrics and message IDs. A test fails if an entry is gone; additions pass. At a
-// release, add the new entries with:
+// JSON fields, metrics, problem codes, alerts and message IDs. A test fails if an entry is gone;
+// additions pass. At a release, add the new entries with:
 //
 //	go test ./internal/lab/compat -record
 //
