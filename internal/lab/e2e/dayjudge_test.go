@@ -140,7 +140,7 @@ var differences = []difference{{
 	costs: backendLostFor,
 }}
 
-// earlyStandby is the only excuse for a promotion at a restart of both daemons. docs/stopping.md states that limit.
+// earlyStandby is the only excuse for a promotion at a restart of both daemons. docs/failover.md states that limit.
 // The clients' losses are judged all the same.
 const earlyStandby = "a standby that starts a heartbeat timeout before the owner stands in"
 
