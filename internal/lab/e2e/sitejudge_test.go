@@ -153,7 +153,7 @@ func (t *siteTally) judge(r siteResult) (err error) {
 		t.hopeless++
 	case ours.failure() != nil:
 		err = ours.failure()
-	case ours.ofFault.exceeds(theirs.ofFault):
+	case theirs.failure() == nil && ours.ofFault.exceeds(theirs.ofFault): // a lasting outage saves moves
 		err = errors.New("the fault costs more than under keepalived")
 	}
 	if err != nil {
@@ -196,6 +196,7 @@ func TestJudgeOfSites(t *testing.T) {
 		{"one failed request", routersSite, plain, costs(requestEvery, 0), costs(0, 0), passed},
 		{"two failed requests", routersSite, plain, costs(2*requestEvery, 0), costs(0, 0), failed},
 		{"a needless move", routersSite, plain, costs(0, 1), costs(time.Second, 0), failed},
+		{"keepalived saves a move by an outage", routersSite, plain, costs(0, 2), outage(false, nil), passed},
 		{"the same cost", routersSite, plain, costs(time.Second, 2), costs(time.Second, 2), passed},
 		{"a chore with a cost", routersSite, plain, siteOutcome{ofChore: &siteCost{moves: 1}}, siteOutcome{}, failed},
 	} {
