@@ -122,7 +122,7 @@ func TestSampleOfSequences(t *testing.T) {
 	if testing.Short() {
 		sample = sample[:1]
 	}
-	for _, f := range PlayAll(t, sample, t.Output()) {
+	for _, f := range PlayAll(t, sample, t.Output(), nil) {
 		t.Error(f.Shrink(t))
 	}
 }

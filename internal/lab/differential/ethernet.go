@@ -81,6 +81,7 @@ func (w *wiring) Answers(m *daemontest.Machine, addr netip.Addr, yes bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	node := nodeOf(m)
+	w.recordOwner(m.Name, addr, yes)
 	a := w.judge.addresses[addr]
 	if a.answers[node] = yes; yes {
 		a.lastOwner = node
@@ -111,6 +112,7 @@ func (w *wiring) Send(m *daemontest.Machine, name string, frame []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	from, link, f := nodeOf(m), linkOf(name), dissect(frame)
+	w.recordFrame(m.Name, name, f, frame)
 	if tracing && f.asked.IsValid() {
 		w.daemons.Say("%s asks for %v", m.Name, f.asked)
 	} else if tracing && f.neighbor {

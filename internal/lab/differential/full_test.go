@@ -3,8 +3,10 @@
 package differential
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"testing"
 	"testing/cryptotest"
@@ -15,6 +17,7 @@ var (
 	to       = flag.Int("to", 0, "the number after the last sequence")
 	shrink   = flag.Bool("shrink", true, "shrink the sequences that fail")
 	sequence = flag.String("sequence", "", "one sequence, in words")
+	record   = flag.Bool("record", false, "print the owners and frames")
 )
 
 func init() { patchedRuntime = true }
@@ -34,7 +37,12 @@ func TestRange(t *testing.T) {
 	if *sequence != "" {
 		all = append(all, parse(t, *sequence))
 	}
-	for _, f := range PlayAll(t, all, os.Stdout) {
+	var recording io.Writer
+	if *record {
+		recording = new(bytes.Buffer) // a write to the pipe would take longer than the frame's simulation
+		defer fmt.Print(recording)
+	}
+	for _, f := range PlayAll(t, all, os.Stdout, recording) {
 		if t.Fail(); *shrink {
 			f = f.Shrink(t)
 		}

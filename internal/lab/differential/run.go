@@ -32,16 +32,19 @@ const collectEvery = 10
 
 // PlayAll runs sequences and returns those that fail. Forming a pair costs more than a sequence, so
 // one pair goes through all of a layout until one fails or raises the timeout. needs gets a line for each
-// exception without which a sequence would have failed.
-func PlayAll(t *testing.T, all []Sequence, needs io.Writer) (failures []Failure) {
+// exception without which a sequence would have failed. recording gets a line for each sequence, change of an
+// owner and frame of a daemon, unless it is nil.
+func PlayAll(t *testing.T, all []Sequence, needs, recording io.Writer) (failures []Failure) {
 	for len(all) > 0 {
 		inWorld(t, all[0].layout, func(w *world) {
+			w.locked(func() { w.recording = recording })
 			for len(all) > 0 && all[0].layout == w.layout && w.now().timeout == w.firstTimeout() {
 				s := all[0]
 				if all = all[1:]; len(all)%collectEvery == 0 {
 					runtime.GC()
 				}
 				w.daemons.Say("sequence: %v", s)
+				w.locked(func() { w.recordSequence(s) })
 				if finding := w.play(s, nil); finding != nil {
 					failures = append(failures, Failure{s, finding})
 					return

@@ -3,6 +3,7 @@ package differential
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"math/rand/v2"
 	"os"
 	"sync"
@@ -42,6 +43,8 @@ type world struct {
 	routers  [][2]*router
 	judge    *judge
 	random   *rand.Rand
+	// recording is nil unless the run is recorded.
+	recording io.Writer
 }
 
 // inWorld forms a pair as init and join do, and passes it to use.

@@ -48,6 +48,8 @@ func main() {
 	flag.IntVar(&o.vrrp.every, "every", 1, "with -vrrp: run only one of so many batches")
 	flag.BoolVar(&o.vrrp.shrink, "shrink", true, "with -vrrp: shrink the sequences that fail")
 	flag.StringVar(&o.vrrp.sequence, "sequence", "", `with -vrrp: one sequence, such as "one LAN: n2 loses power; the gateway fails"`)
+	flag.StringVar(&o.vrrp.record, "record", "", "with -vrrp: save the owners and frames of each batch in this directory")
+	flag.StringVar(&o.vrrp.compare, "compare", "", "with -vrrp: fail if the owners or frames differ from those that -record has saved in this directory")
 	flag.Parse()
 	if o.seed == 0 {
 		o.seed = int(rand.Uint32())
@@ -67,6 +69,9 @@ func run(ctx context.Context, o options) error {
 	}
 	if o.group && (o.pair || o.only != "") {
 		return errors.New("-group does not work with -pair or -only")
+	}
+	if err := o.vrrp.check(); err != nil {
+		return err
 	}
 	fmt.Fprintln(os.Stderr, "building the simulation ...")
 	if o.vrrp.on {

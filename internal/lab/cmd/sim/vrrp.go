@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -18,6 +19,20 @@ type vrrpOptions struct {
 	on, shrink              bool
 	from, to, every, longer int
 	sequence                string
+	// record and compare are directories of recordings, or "".
+	record, compare string
+}
+
+func (o vrrpOptions) records() bool { return o.record != "" || o.compare != "" }
+
+func (o vrrpOptions) check() error {
+	switch {
+	case o.record != "" && o.compare != "":
+		return errors.New("-record does not work with -compare")
+	case o.records() && (!o.on || o.sequence != ""):
+		return errors.New("-record and -compare need -vrrp, and do not work with -sequence")
+	}
+	return nil
 }
 
 // compareWithVRRP runs the sequences in batches, and prints those that fail.
@@ -64,20 +79,33 @@ func compareWithVRRP(ctx context.Context, o vrrpOptions, verbose bool) error {
 	}
 	end := func(from int) int { return min(from+batch, o.to) }
 	playBatch := func(ctx context.Context, from int) ([]byte, error) {
-		return play(ctx, fmt.Sprint("-from=", from), fmt.Sprint("-to=", end(from)))
+		return play(ctx, fmt.Sprint("-from=", from), fmt.Sprint("-to=", end(from)), fmt.Sprint("-record=", o.records()))
 	}
 	played, needed := 0, needs{}
 	defer needed.print()
 	for from, got := range inParallel(ctx, batches, playBatch) {
-		fmt.Printf("%s", needed.take(got.out))
+		recorded, rest := takeRecording(got.out)
+		fmt.Printf("%s", needed.take(rest))
 		to := end(from)
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w; go on with -from %d", context.Cause(ctx), from)
+		}
+		name := fmt.Sprintf("%d-%d.txt", from, to)
+		if o.record != "" {
+			err = recorded.save(o.record, name)
+		} else if o.compare != "" {
+			err = recorded.compare(o.compare, name)
+		}
+		if err != nil {
+			return fmt.Errorf("sequences %d to %d: %w", from, to, err)
 		}
 		if played += to - from; got.err != nil {
 			failed = append(failed, from)
 		}
 		fmt.Printf("sequences %d to %d of %d: %d batches have failed so far\n", from, to, o.to, len(failed))
+	}
+	if o.compare != "" {
+		fmt.Printf("%d sequences have the owners and frames of the recording\n", played)
 	}
 	if len(failed) > 0 {
 		return fmt.Errorf("the batches from %v have failed; replay one with: go run ./internal/lab/cmd/sim -vrrp -v -from %d -to %d", failed, failed[0], failed[0]+batch)
