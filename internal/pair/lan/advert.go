@@ -10,24 +10,24 @@ import (
 )
 
 const (
-	advertMagic              = "RVP1"
-	headLen, postLen, tagLen = len(advertMagic) + 2 + 2*8, 9, 16
+	advertMagic               = "RVP1"
+	headLen, entryLen, tagLen = len(advertMagic) + 2 + 2*8, 9, 16
 )
 
-// A stance is what a node does about one group.
-type stance uint8
+// A groupState is what a node does about one group.
+type groupState uint8
 
 const (
-	unknown stance = iota // no recent advertisement lists the group
-	idle                  // it has no lease, and will not take one
-	ready                 // it has no lease, and could take one
-	taking                // it takes a lease unless a probe is answered
-	serving               // it has a lease
+	unknown groupState = iota // no recent advertisement lists the group
+	idle                      // it has no lease, and will not take one
+	ready                     // it has no lease, and could take one
+	taking                    // it takes a lease unless a probe is answered
+	serving                   // it has a lease
 )
 
-// A post is a node's entry for one group.
-type post struct {
-	stance stance
+// An entry is the part of an advertisement about one group.
+type entry struct {
+	state groupState
 	// missing counts the addresses that the node cannot serve.
 	missing, priority int
 }
@@ -64,7 +64,7 @@ type advert struct {
 	flags
 	// seq counts from a random number in each process. ack is the peer's newest seq.
 	seq, ack uint64
-	posts    map[uint32]post // by keyOf
+	entries  map[uint32]entry // by keyOf
 }
 
 func keyOf(group string) uint32 { return crc32.ChecksumIEEE([]byte(group)) }
@@ -89,10 +89,10 @@ func (f flags) tagsOf(key, body []byte, nodes [2]string) []byte {
 }
 
 func (a advert) seal(key []byte, nodes [2]string) []byte {
-	b := append([]byte(advertMagic), byte(a.flags), byte(len(a.posts)))
+	b := append([]byte(advertMagic), byte(a.flags), byte(len(a.entries)))
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, a.seq), a.ack)
-	for group, p := range a.posts {
-		b = append(binary.BigEndian.AppendUint32(b, group), byte(p.stance))
+	for group, p := range a.entries {
+		b = append(binary.BigEndian.AppendUint32(b, group), byte(p.state))
 		for _, n := range []int{p.missing, p.priority} {
 			b = binary.BigEndian.AppendUint16(b, uint16(min(max(n, 0), math.MaxUint16)))
 		}
@@ -105,7 +105,7 @@ func openAdvert(b []byte, keys [][]byte, nodes [2]string) (advert, bool) {
 	if len(b) < headLen || string(b[:len(advertMagic)]) != advertMagic {
 		return advert{}, false
 	}
-	end := headLen + int(b[5])*postLen
+	end := headLen + int(b[5])*entryLen
 	sealed := func(key []byte) bool {
 		tags := flags(b[4]).tagsOf(key, b[:end], nodes)
 		return len(b) >= end+len(tags) && hmac.Equal(tags, b[end:end+len(tags)])
@@ -113,9 +113,9 @@ func openAdvert(b []byte, keys [][]byte, nodes [2]string) (advert, bool) {
 	if len(b) < end || !slices.ContainsFunc(keys, sealed) {
 		return advert{}, false
 	}
-	a := advert{flags: flags(b[4]), seq: binary.BigEndian.Uint64(b[6:]), ack: binary.BigEndian.Uint64(b[14:]), posts: map[uint32]post{}}
-	for p := range slices.Chunk(b[headLen:end], postLen) {
-		a.posts[binary.BigEndian.Uint32(p)] = post{min(stance(p[4]), serving), int(binary.BigEndian.Uint16(p[5:])), int(binary.BigEndian.Uint16(p[7:]))}
+	a := advert{flags: flags(b[4]), seq: binary.BigEndian.Uint64(b[6:]), ack: binary.BigEndian.Uint64(b[14:]), entries: map[uint32]entry{}}
+	for p := range slices.Chunk(b[headLen:end], entryLen) {
+		a.entries[binary.BigEndian.Uint32(p)] = entry{min(groupState(p[4]), serving), int(binary.BigEndian.Uint16(p[5:])), int(binary.BigEndian.Uint16(p[7:]))}
 	}
 	return a, true
 }

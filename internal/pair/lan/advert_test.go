@@ -13,8 +13,8 @@ import (
 
 var (
 	key, oldKey  = []byte("key"), []byte("old key")
-	example      = advert{flags: fromLower | connected, seq: 2, ack: 1, posts: map[uint32]post{keyOf("default"): {serving, 3, 150}}}
-	namedExample = advert{flags: example.flags | named, seq: 2, ack: 1, posts: example.posts}
+	example      = advert{flags: fromLower | connected, seq: 2, ack: 1, entries: map[uint32]entry{keyOf("default"): {serving, 3, 150}}}
+	namedExample = advert{flags: example.flags | named, seq: 2, ack: 1, entries: example.entries}
 	nodes        = [2]string{"a-1", "b-2"}
 )
 
@@ -32,7 +32,7 @@ func TestAdvertisementNamesItsPairAndOlderVersionsReadIt(t *testing.T) {
 		t.Error("another pair reads it")
 	}
 	// An older version checks the first tag, and takes the rest for padding.
-	if end := headLen + postLen; !slices.Equal(sealed[end:end+tagLen], tagOf(key, sealed[:end])) {
+	if end := headLen + entryLen; !slices.Equal(sealed[end:end+tagLen], tagOf(key, sealed[:end])) {
 		t.Error("an older version refuses it")
 	}
 	if got, ok := openAdvert(example.seal(key, [2]string{}), keys, nodes); !ok || !reflect.DeepEqual(got, example) {
@@ -59,14 +59,14 @@ func TestOnlyWholeAuthenticAdvertisementsAreRead(t *testing.T) {
 }
 
 func TestAdvertisementOfAllGroupsFitsAFrame(t *testing.T) {
-	a, addr, mac := advert{flags: named, posts: map[uint32]post{}}, netip.MustParseAddr("2001:db8::1"), make([]byte, 6)
+	a, addr, mac := advert{flags: named, entries: map[uint32]entry{}}, netip.MustParseAddr("2001:db8::1"), make([]byte, 6)
 	for i := range uint32(state.MaxGroups + 1) {
-		a.posts[i] = post{}
+		a.entries[i] = entry{}
 	}
 	frame := routedFrame(mac, mac, addr, addr, a.seal(key, nodes))
 	payload, _ := unwrap(frame, IPv6)
-	if got, ok := openAdvert(payload, [][]byte{key}, nodes); !ok || len(got.posts) != len(a.posts) || len(frame) > maxFrame {
-		t.Errorf("%d groups in %d bytes", len(got.posts), len(frame))
+	if got, ok := openAdvert(payload, [][]byte{key}, nodes); !ok || len(got.entries) != len(a.entries) || len(frame) > maxFrame {
+		t.Errorf("%d groups in %d bytes", len(got.entries), len(frame))
 	}
 }
 
@@ -78,20 +78,20 @@ func TestChecksumOfRFC1071(t *testing.T) {
 
 func TestPreflightJudgesTheAnswers(t *testing.T) {
 	target := Target{Link: "eth0", Addr: netip.MustParseAddr("192.0.2.10")}
-	from := func(mac string) sighting {
-		return sighting{link: "eth0", addr: target.Addr, mac: mac, own: mac == "own"}
+	from := func(mac string) neighborFrame {
+		return neighborFrame{link: "eth0", addr: target.Addr, mac: mac, own: mac == "own"}
 	}
 	owner, standby := Heard{Probe: true, Answers: true, MACs: []string{"peer"}}, Heard{Probe: true}
 	for name, tt := range map[string]struct {
 		peer              Heard
-		frames            []sighting
+		frames            []neighborFrame
 		stranger, unheard bool
 	}{
-		"the owner answers":                  {owner, []sighting{from("peer")}, false, false},
-		"this node owns":                     {standby, []sighting{from("own")}, false, false},
+		"the owner answers":                  {owner, []neighborFrame{from("peer")}, false, false},
+		"this node owns":                     {standby, []neighborFrame{from("own")}, false, false},
 		"the answer is lost":                 {owner, nil, false, true},
-		"a hypervisor answers for the owner": {Heard{Answers: true, MACs: owner.MACs}, []sighting{from("peer")}, false, true},
-		"proxy ARP":                          {owner, []sighting{from("peer"), from("router")}, true, false},
+		"a hypervisor answers for the owner": {Heard{Answers: true, MACs: owner.MACs}, []neighborFrame{from("peer")}, false, true},
+		"proxy ARP":                          {owner, []neighborFrame{from("peer"), from("router")}, true, false},
 	} {
 		if stranger, err := judge(target, tt.peer, tt.frames); (stranger != "") != tt.stranger || errors.Is(err, errUnheard) != tt.unheard {
 			t.Errorf("%s: %q, %v", name, stranger, err)

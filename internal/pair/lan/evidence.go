@@ -137,20 +137,20 @@ func (r reach) flags(now time.Duration, t timing) flags {
 		flagIf(r.pending != 0 && waited > t.promise, cutOff)
 }
 
-// A solitude decides whether the peer is gone. A node that then loses its gateway is not the one
+// A deadTimer decides whether the peer is gone. A node that then loses its gateway is not the one
 // that was cut off from its peer, and goes on with a carrier alone.
-type solitude struct {
+type deadTimer struct {
 	// seen is when the peer last showed that it could take over.
 	seen time.Duration
 	gone bool
 }
 
-func (s solitude) step(seen time.Duration, r reach, t timing) solitude {
-	if seen > s.seen {
-		s = solitude{seen: seen}
+func (d deadTimer) step(seen time.Duration, r reach, t timing) deadTimer {
+	if seen > d.seen {
+		d = deadTimer{seen: seen}
 	}
-	s.gone = s.gone || r.answered-max(s.seen, r.steadySince) >= max(goneAfter, 2*t.promise)
-	return s
+	d.gone = d.gone || r.answered-max(d.seen, r.steadySince) >= max(goneAfter, 2*t.promise)
+	return d
 }
 
 // A dialogue is the exchange of advertisements with the peer.

@@ -53,11 +53,11 @@ func TestWhenThePeerCountsAsGone(t *testing.T) {
 		"it failed soon after the peer":     {reach{answered: start + goneAfter/2}, false},
 		"this node was cut off":             {reach{answered: start + goneAfter, steadySince: start + goneAfter/2}, false},
 	} {
-		if got := (solitude{}).step(start, tt.reach, usual).gone; got != tt.want {
+		if got := (deadTimer{}).step(start, tt.reach, usual).gone; got != tt.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}
-	gone, now := solitude{seen: start, gone: true}, start+time.Minute
+	gone, now := deadTimer{seen: start, gone: true}, start+time.Minute
 	if !gone.step(start, reach{}, usual).gone || gone.step(now, reach{}, usual).gone {
 		t.Error("the peer's return must end it, and a silent gateway must not")
 	}
@@ -135,15 +135,15 @@ func TestDialogueCountsFromTheAcknowledgedAdvertisement(t *testing.T) {
 func TestWhichAcknowledgementIsEvidence(t *testing.T) {
 	for name, tt := range map[string]struct {
 		sentAt time.Duration
-		peer   stance
+		peer   groupState
 		want   time.Duration
 	}{
-		"one of the episode":            {start, ready, start},
+		"one since the loss":            {start, ready, start},
 		"one of a test before it":       {start - ms, unknown, 0},
 		"one of a peer that takes over": {start, taking, 0},
 	} {
-		peer := advert{posts: map[uint32]post{keyOf("g"): {stance: tt.peer}}}
-		l := loop{episode: &episode{began: start}, dialogue: dialogue{ackedAt: tt.sentAt, peer: peer}}
+		peer := advert{entries: map[uint32]entry{keyOf("g"): {state: tt.peer}}}
+		l := loop{loss: &heartbeatLoss{began: start}, dialogue: dialogue{ackedAt: tt.sentAt, peer: peer}}
 		if got := l.ackFor(watched{id: "g"}); got != tt.want {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
 		}

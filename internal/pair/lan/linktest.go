@@ -147,7 +147,7 @@ func (t *test) probeOnce(ctx context.Context, peer string, g Gateway, target Tar
 	if err := errors.Join(askErr, wait.Sleep(ctx, testPause)); err != nil {
 		return fmt.Errorf("%w: %w", ErrUndecided, err)
 	}
-	stranger, err := judge(target, heard, t.wire.sightings())
+	stranger, err := judge(target, heard, t.wire.neighborFrames())
 	t.peer, t.stranger = heard, cmp.Or(stranger, t.stranger)
 	t.learn(func(k *knowledge) { k.stations = k.stations.with(peer, target.Link, heard.Station) })
 	if returned := len(t.wire.beaconSenders(beacon.frame(back), g.Link)) > 0; returned {
@@ -157,7 +157,7 @@ func (t *test) probeOnce(ctx context.Context, peer string, g Gateway, target Tar
 }
 
 // judge evaluates the frames that this node received while the peer listened for its probes.
-func judge(t Target, peer Heard, frames []sighting) (stranger string, err error) {
+func judge(t Target, peer Heard, frames []neighborFrame) (stranger string, err error) {
 	answered := false
 	for _, f := range frames {
 		switch {
@@ -199,7 +199,7 @@ func (w *Watcher) Listen(ctx context.Context, in Request) (Heard, error) {
 		if err := wait.Sleep(ctx, testPause); err != nil {
 			return Heard{}, err
 		}
-		out.Probe = slices.ContainsFunc(wire.sightings(), func(f sighting) bool { return f.probe && !f.own && f.addr == in.Addr })
+		out.Probe = slices.ContainsFunc(wire.neighborFrames(), func(f neighborFrame) bool { return f.probe && !f.own && f.addr == in.Addr })
 		senders = wire.beaconSenders(in.Beacon.frame(outward), g.Link)
 	}
 	if len(senders) > 0 {

@@ -28,26 +28,26 @@ type loop struct {
 	unicastAt time.Duration
 	// peerStops is whether the peer had said that it stops, at the last iteration.
 	peerStops bool
-	// episode is nil while the pair is well.
-	episode *episode
+	// loss is nil while the pair is well.
+	loss *heartbeatLoss
 }
 
-// An episode lasts while either node misses the other's heartbeats.
-type episode struct {
-	began    time.Duration
-	reach    reach
-	solitude solitude
-	contests map[string]contest
-	turn     int // of sample
+// A heartbeatLoss lasts while either node misses the other's heartbeats.
+type heartbeatLoss struct {
+	began     time.Duration
+	reach     reach
+	deadTimer deadTimer
+	contests  map[string]contest
+	turn      int // of sample
 	// peerCutOff is the flag in the peer's last advertisement, and peerRegainedAt when it was last cleared.
 	peerCutOff     bool
 	peerRegainedAt time.Duration
 	// last is the previous iteration, or zero.
-	last round
+	last iteration
 }
 
-// A round is the inputs of one iteration.
-type round struct {
+// An iteration is what the loop reads before it applies the rules.
+type iteration struct {
 	timing
 	now    time.Duration
 	status pair.Status
@@ -59,13 +59,13 @@ type round struct {
 	plugged bool
 	// overdue means that some group misses its heartbeats, or stands in.
 	overdue bool
-	// hindered means that Hindrance forbids standing in. It is read only in an episode.
+	// hindered means that Hindrance forbids standing in. It is read only in a heartbeatLoss.
 	hindered bool
 }
 
 // quiet counts the groups that miss their heartbeats.
-func (r round) quiet() (n int) {
-	for _, g := range r.groups {
+func (it iteration) quiet() (n int) {
+	for _, g := range it.groups {
 		if g.view.Quiet() {
 			n++
 		}
@@ -73,7 +73,7 @@ func (r round) quiet() (n int) {
 	return n
 }
 
-func (r round) lower() bool { return r.status.Pair.Nodes[1] == r.status.PeerID }
+func (it iteration) lower() bool { return it.status.Pair.Nodes[1] == it.status.PeerID }
 
 // A watched is a group that has the third voter.
 type watched struct {
@@ -87,66 +87,68 @@ type watched struct {
 func (g watched) isStandby() bool { return len(g.targets) > 0 && !g.view.Backed }
 
 // hearsPeer reports whether the peer's last advertisement is recent.
-func (l *loop) hearsPeer(r round) bool { return r.recent(r.now, l.heardAt) }
+func (l *loop) hearsPeer(it iteration) bool { return it.recent(it.now, l.heardAt) }
 
 // isCutOff reports whether the gateway has not answered for a timeout.
-func (e *episode) isCutOff(r round) bool { return e.reach.flags(r.now, r.timing).has(cutOff) }
+func (loss *heartbeatLoss) isCutOff(it iteration) bool {
+	return loss.reach.flags(it.now, it.timing).has(cutOff)
+}
 
 // staysCutOff also needs a question after the peer has regained the gateway. It may have returned for both nodes.
-func (e *episode) staysCutOff(r round) bool {
-	return e.isCutOff(r) && r.now-e.peerRegainedAt >= r.pace/2
+func (loss *heartbeatLoss) staysCutOff(it iteration) bool {
+	return loss.isCutOff(it) && it.now-loss.peerRegainedAt >= it.pace/2
 }
 
 // gatewayIsSilent also believes the last test, until the gateway answers.
-func (e *episode) gatewayIsSilent(r round) bool {
-	return e.isCutOff(r) || e.reach.answered == 0 && r.status.Own.Preflight.Silent
+func (loss *heartbeatLoss) gatewayIsSilent(it iteration) bool {
+	return loss.isCutOff(it) || loss.reach.answered == 0 && it.status.Own.Preflight.Silent
 }
 
 // step runs one iteration, and returns when the next is due. It reads the clock before the sockets,
 // so a process that was paused knows of every frame up to that instant.
 func (l *loop) step(hello bool) (due time.Duration) {
-	r := l.survey()
-	due = r.now + time.Hour
-	replies := l.receive(r)
-	l.heedStop(r)
-	apart := r.overdue || l.peer.has(overdue) && l.hearsPeer(r)
+	it := l.survey()
+	due = it.now + time.Hour
+	replies := l.receive(it)
+	l.heedStop(it)
+	apart := it.overdue || l.peer.has(overdue) && l.hearsPeer(it)
 	switch {
-	case len(r.groups) > 0 && apart:
-		due = l.contend(r, hello, replies)
-	case r.promise != 0 && (hello || replies):
-		l.advertise(r, nil, hello)
+	case len(it.groups) > 0 && apart:
+		due = l.contend(it, hello, replies)
+	case it.promise != 0 && (hello || replies):
+		l.advertise(it, nil, hello)
 		fallthrough
 	default:
-		l.episode = nil
+		l.loss = nil
 	}
-	if l.wire.sweep(r.now) {
-		due = min(due, r.now+linger)
+	if l.wire.sweep(it.now) {
+		due = min(due, it.now+linger)
 	}
 	l.learn(func(k *knowledge) {
 		k.ackedAt = l.ackedAt
-		k.apart = l.episode != nil
-		k.silent = k.apart && l.episode.gatewayIsSilent(r)
+		k.apart = l.loss != nil
+		k.silent = k.apart && l.loss.gatewayIsSilent(it)
 	})
 	return due
 }
 
 // heedStop lets this node stand in for a peer that has released its addresses to stop, but still leads
 // because its hand-over has failed. The refusal is short, so that the log can catch up afterwards.
-func (l *loop) heedStop(r round) {
-	stops := r.status.Peer.Stopping
+func (l *loop) heedStop(it iteration) {
+	stops := it.status.Peer.Stopping
 	follows := func(g watched) bool { return len(g.targets) > 0 && !g.view.Leading }
-	if stops && !l.peerStops && slices.ContainsFunc(r.groups, follows) {
-		l.cfg.Keeper.Vote().Shun(r.now + 2*r.promise)
+	if stops && !l.peerStops && slices.ContainsFunc(it.groups, follows) {
+		l.cfg.Keeper.Vote().Shun(it.now + 2*it.promise)
 	}
 	l.peerStops = stops
 }
 
 // survey reads the groups, and listens for advertisements. A standby must hear the very first one,
 // because the owner renews its lease with it.
-func (l *loop) survey() round {
-	r := round{now: l.cfg.Now(), status: l.cfg.Keeper.Status(), known: l.knowledge()}
-	_, down := l.cfg.link(r.known.gateway.Link)
-	r.plugged = down == nil
+func (l *loop) survey() iteration {
+	it := iteration{now: l.cfg.Now(), status: l.cfg.Keeper.Status(), known: l.knowledge()}
+	_, down := l.cfg.link(it.known.gateway.Link)
+	it.plugged = down == nil
 	vote, standby := l.cfg.Keeper.Vote(), false
 	grant := vote.Grant()
 	for id, g := range vote.Groups() {
@@ -154,149 +156,149 @@ func (l *loop) survey() round {
 		if !grant.LAN || w.owner == nil {
 			continue
 		}
-		w.targets, r.timing = w.owner.Targets(), timing{w.view.Promise, w.view.Pace}
+		w.targets, it.timing = w.owner.Targets(), timing{w.view.Promise, w.view.Pace}
 		for _, t := range perLink(w.targets) {
-			if _, err := l.wire.listen(t.Link, Direct); err == nil && !slices.Contains(r.links, t.Link) {
-				r.links = append(r.links, t.Link)
+			if _, err := l.wire.listen(t.Link, Direct); err == nil && !slices.Contains(it.links, t.Link) {
+				it.links = append(it.links, t.Link)
 			}
 		}
 		standby = standby || w.isStandby()
 		// A process that has just started says nothing of a group. Its predecessor's lease may still run.
 		if w.view.Voter == grant.Voter && !w.view.Blocked {
-			r.groups = append(r.groups, w)
-			r.overdue = r.overdue || w.view.Quiet() || w.view.OnLAN
+			it.groups = append(it.groups, w)
+			it.overdue = it.overdue || w.view.Quiet() || w.view.OnLAN
 		}
 	}
-	if standby || r.overdue {
-		l.listenForPackets(r)
+	if standby || it.overdue {
+		l.listenForPackets(it)
 	}
-	return r
+	return it
 }
 
-// contend is the iteration of an episode.
-func (l *loop) contend(r round, hello, replies bool) (due time.Duration) {
-	seen := l.wire.sightings()
-	if l.episode == nil {
-		l.episode, seen = &episode{began: r.now, contests: map[string]contest{}}, nil
+// contend is the iteration of a heartbeatLoss.
+func (l *loop) contend(it iteration, hello, replies bool) (due time.Duration) {
+	seen := l.wire.neighborFrames()
+	if l.loss == nil {
+		l.loss, seen = &heartbeatLoss{began: it.now, contests: map[string]contest{}}, nil
 	}
-	if len(r.links) > len(l.episode.last.links) && r.known.gateway.Link == "" {
+	if len(it.links) > len(l.loss.last.links) && it.known.gateway.Link == "" {
 		wait.Notify(l.rewired) // a new process has just read its addresses, and only a preflight finds their gateway
 	}
-	e := l.episode
-	if r.quiet() > e.last.quiet() {
-		r.groups[0].owner.Reconsider()
+	loss := l.loss
+	if it.quiet() > loss.last.quiet() {
+		it.groups[0].owner.Reconsider()
 	}
-	paused, replugged := r.now-e.last.now > r.promise, r.plugged && !e.last.plugged
-	gatewayIsBack := e.peerCutOff && l.peer.has(justAnswered) && e.isCutOff(r)
+	paused, replugged := it.now-loss.last.now > it.promise, it.plugged && !loss.last.plugged
+	gatewayIsBack := loss.peerCutOff && l.peer.has(justAnswered) && loss.isCutOff(it)
 	if gatewayIsBack {
-		e.peerRegainedAt = r.now
+		loss.peerRegainedAt = it.now
 	}
-	e.peerCutOff = l.peer.has(cutOff)
-	e.reach = e.reach.resume(paused, replugged || gatewayIsBack)
-	e.last = r
-	base, carrierSuffices := l.assess(r)
-	r.hindered = l.Hindrance() != nil
-	posts := map[uint32]post{}
+	loss.peerCutOff = l.peer.has(cutOff)
+	loss.reach = loss.reach.resume(paused, replugged || gatewayIsBack)
+	loss.last = it
+	base, carrierSuffices := l.assess(it)
+	it.hindered = l.Hindrance() != nil
+	entries := map[uint32]entry{}
 	// A peer that is cut off must soon learn whether this node has the gateway.
-	urgent := l.peer.has(cutOff) && l.hearsPeer(r) && !e.isCutOff(r)
-	sights, todo := make([]sight, len(r.groups)), make([]actions, len(r.groups))
-	for i, g := range r.groups {
-		s := l.sightOf(r, g, base, seen)
-		s.evidence = carrierSuffices || r.recent(r.now, l.evidenceFor(g))
-		sights[i], todo[i] = s, l.decide(r, g, s)
-		l.reportSighting(r, g, s)
-		posts[keyOf(g.id)] = post{todo[i].stance, s.own.missing, s.own.priority}
-		needsGateway := !carrierSuffices && r.now-l.ackFor(g) > r.pace*3/2
+	urgent := l.peer.has(cutOff) && l.hearsPeer(it) && !loss.isCutOff(it)
+	inputs, todo := make([]input, len(it.groups)), make([]actions, len(it.groups))
+	for i, g := range it.groups {
+		in := l.inputOf(it, g, base, seen)
+		in.evidence = carrierSuffices || it.recent(it.now, l.evidenceFor(g))
+		inputs[i], todo[i] = in, l.decide(it, g, in)
+		l.reportPeer(it, g, in)
+		entries[keyOf(g.id)] = entry{todo[i].state, in.own.missing, in.own.priority}
+		needsGateway := !carrierSuffices && it.now-l.ackFor(g) > it.pace*3/2
 		urgent = urgent || todo[i].urgent && needsGateway
 	}
-	e.reach.serving = slices.ContainsFunc(sights, func(s sight) bool { return s.leased && s.alone })
-	asked := l.askGateway(r, urgent)
-	if l.cfg.Now()-r.now > r.promise {
-		return r.now // after such a pause, the posts would claim a lease that has ended
+	loss.reach.serving = slices.ContainsFunc(inputs, func(in input) bool { return in.leased && in.alone })
+	asked := l.askGateway(it, urgent)
+	if l.cfg.Now()-it.now > it.promise {
+		return it.now // after such a pause, the entries would claim a lease that has ended
 	}
-	periodic := r.overdue && r.now-l.saidAt >= r.pace-r.tick()/2
-	news := !maps.Equal(posts, l.said.posts) || slices.ContainsFunc(todo, actions.concernPeer)
+	periodic := it.overdue && it.now-l.saidAt >= it.pace-it.tick()/2
+	news := !maps.Equal(entries, l.said.entries) || slices.ContainsFunc(todo, actions.concernPeer)
 	// A renewal counts from an advertisement, so each question comes with one.
 	if ask := hello || periodic || news || asked; ask || replies {
-		l.advertise(r, posts, ask)
+		l.advertise(it, entries, ask)
 	}
-	for i, g := range r.groups {
+	for i, g := range it.groups {
 		from := l.evidenceFor(g)
 		if carrierSuffices {
-			from = r.now
+			from = it.now
 		}
-		l.act(g, sights[i], todo[i], min(from, l.sentAt(l.seq)))
+		l.act(g, inputs[i], todo[i], min(from, l.sentAt(l.seq)))
 	}
-	return l.nextDue(r, todo, urgent)
+	return l.nextDue(it, todo, urgent)
 }
 
-// reportSighting tells the Keeper that the LAN shows the peer, if it does.
-func (l *loop) reportSighting(r round, g watched, s sight) {
-	claims := s.claimed && !s.leased
-	advertises := l.hearsPeer(r) && !l.peer.has(stopping)
-	if claims || advertises || s.probed {
-		l.cfg.Keeper.Sight(g.id, claims || s.peer.stance == serving)
+// reportPeer tells the Keeper that the LAN shows the peer, if it does.
+func (l *loop) reportPeer(it iteration, g watched, in input) {
+	claims := in.claimed && !in.leased
+	advertises := l.hearsPeer(it) && !l.peer.has(stopping)
+	if claims || advertises || in.probed {
+		l.cfg.Keeper.Sight(g.id, claims || in.peer.state == serving)
 	}
 }
 
 // nextDue returns when a group, an advertisement or the gateway needs the next iteration.
-func (l *loop) nextDue(r round, todo []actions, urgent bool) time.Duration {
-	due, reach := r.now+r.pace, l.episode.reach
+func (l *loop) nextDue(it iteration, todo []actions, urgent bool) time.Duration {
+	due, reach := it.now+it.pace, l.loss.reach
 	for _, do := range todo {
-		if do.due > r.now {
+		if do.due > it.now {
 			due = min(due, do.due)
 		}
 	}
-	if r.overdue {
-		due = min(due, l.saidAt+r.pace)
+	if it.overdue {
+		due = min(due, l.saidAt+it.pace)
 	}
-	if awaitsAnswer := reach.pending != 0 && r.now-reach.asked < r.pace; awaitsAnswer {
-		due = min(due, r.now+r.tick())
-	} else if r.known.gateway.Addr.IsValid() {
-		due = min(due, max(reach.due(r.timing, urgent), r.now+r.tick()))
+	if awaitsAnswer := reach.pending != 0 && it.now-reach.asked < it.pace; awaitsAnswer {
+		due = min(due, it.now+it.tick())
+	} else if it.known.gateway.Addr.IsValid() {
+		due = min(due, max(reach.due(it.timing, urgent), it.now+it.tick()))
 	}
 	return due
 }
 
 // decide runs the step of one group, and sends its probes.
-func (l *loop) decide(r round, g watched, s sight) actions {
-	e := l.episode
-	c, do := e.contests[g.id].step(s)
+func (l *loop) decide(it iteration, g watched, in input) actions {
+	loss := l.loss
+	c, do := loss.contests[g.id].step(in)
 	if g.view.Backed && !g.view.Quiet() {
 		// The peer is back, and the lease from the LAN runs out.
-		c.pauseUntil, do = 0, actions{stance: serving, announce: do.announce && g.view.OnLAN}
+		c.pauseUntil, do = 0, actions{state: serving, announce: do.announce && g.view.OnLAN}
 	}
 	if do.probe && len(g.targets) > 0 {
-		e.turn++
-		targets := sample(g.targets, e.turn)
+		loss.turn++
+		targets := sample(g.targets, loss.turn)
 		// The announcements of several groups, or of three addresses, exceed the budget anyway.
-		small := len(g.targets) < 3 && !slices.ContainsFunc(r.groups, func(o watched) bool { return o.id != g.id && len(o.targets) > 0 })
+		small := len(g.targets) < 3 && !slices.ContainsFunc(it.groups, func(o watched) bool { return o.id != g.id && len(o.targets) > 0 })
 		share := needed
 		if do.confirms {
 			share = spareShare
 		}
-		if small && !l.afford(r, share) {
+		if small && !l.afford(it, share) {
 			targets = nil
 		}
 		for _, t := range targets {
 			// A node serves nobody on a link that is down. Elsewhere silence proves nothing without a probe.
-			if err := l.wire.probe(t); err != nil && !errors.Is(err, errDown) && !s.leased {
+			if err := l.wire.probe(t); err != nil && !errors.Is(err, errDown) && !in.leased {
 				l.debug("cannot probe for an address", err)
-				c, do = pause(s), actions{stance: idle}
+				c, do = pause(in), actions{state: idle}
 			}
 		}
 	}
-	e.contests[g.id] = c
+	loss.contests[g.id] = c
 	return do
 }
 
 // act changes the lease of one group. from is where a new or renewed lease starts.
-func (l *loop) act(g watched, s sight, do actions, from time.Duration) {
+func (l *loop) act(g watched, in input, do actions, from time.Duration) {
 	switch {
 	case do.keep && from != 0:
 		g.group.KeepOnLAN(from)
 	case do.take && g.group.TakeOnLAN(from):
-		l.episode.contests[g.id] = took(s)
+		l.loss.contests[g.id] = took(in)
 		l.cfg.Log.Info("standing in for the peer, which neither advertises nor answers for the addresses", "group", g.id)
 		wait.Notify(l.wake)
 	case do.yield != "" && g.view.OnLAN:
@@ -305,7 +307,7 @@ func (l *loop) act(g watched, s sight, do actions, from time.Duration) {
 		wait.Notify(l.wake)
 	}
 	if do.shun {
-		l.cfg.Keeper.Vote().Shun(s.now + 2*s.pace)
+		l.cfg.Keeper.Vote().Shun(in.now + 2*in.pace)
 	}
 	if do.announce {
 		g.owner.Announce("the peer is on the LAN, and may have answered for the addresses")
@@ -313,12 +315,12 @@ func (l *loop) act(g watched, s sight, do actions, from time.Duration) {
 }
 
 // afford reports whether a question or a round of probes may be sent.
-func (l *loop) afford(r round, share int) bool { return r.promise < BudgetFrom || l.spend(share) }
+func (l *loop) afford(it iteration, share int) bool { return it.promise < BudgetFrom || l.spend(share) }
 
 // askGateway sends a question if one is due, and reports whether it did.
-func (l *loop) askGateway(r round, urgent bool) bool {
-	reach, gateway := &l.episode.reach, l.Gateway()
-	if !gateway.Addr.IsValid() || r.now < reach.due(r.timing, urgent) {
+func (l *loop) askGateway(it iteration, urgent bool) bool {
+	reach, gateway := &l.loss.reach, l.Gateway()
+	if !gateway.Addr.IsValid() || it.now < reach.due(it.timing, urgent) {
 		return false
 	}
 	share := spareShare
@@ -326,13 +328,13 @@ func (l *loop) askGateway(r round, urgent bool) bool {
 		share = needed
 	}
 	// Without a carrier no frame leaves, and a takeover may need the budget when it returns.
-	if r.plugged && !l.afford(r, share) {
+	if it.plugged && !l.afford(it, share) {
 		return false
 	}
 	if reach.pending != 0 || reach.answered == 0 {
 		gateway.mac = nil // it may have changed
 	}
-	*reach = reach.ask(r.now, r.timing)
+	*reach = reach.ask(it.now, it.timing)
 	l.debug("cannot ask the gateway", l.wire.askGateway(gateway, gateway.mac))
 	return true
 }

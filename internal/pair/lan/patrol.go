@@ -101,14 +101,14 @@ func (p *patrol) round(ctx context.Context) time.Duration {
 func (t *test) answered(ctx context.Context, target Target, tries int, within time.Duration) bool {
 	k := t.knowledge()
 	knowsPeer := t.cfg.Keeper.Status().Active && k.peer.MACs != nil
-	answers := func(f sighting) bool {
+	answers := func(f neighborFrame) bool {
 		stranger := knowsPeer && !f.shared && !slices.Contains(k.peer.MACs, f.mac)
 		fromMember := !f.own && !stranger && f.mac != k.gateway.mac.String()
 		return f.of(target) && !f.probe && fromMember
 	}
-	for t.wire.sightings(); tries > 0; tries-- {
+	for t.wire.neighborFrames(); tries > 0; tries-- {
 		untested := t.await(ctx) != nil || t.wire.probe(target) != nil || wait.Sleep(ctx, within) != nil
-		if untested || slices.ContainsFunc(t.wire.sightings(), answers) {
+		if untested || slices.ContainsFunc(t.wire.neighborFrames(), answers) {
 			return true
 		}
 	}

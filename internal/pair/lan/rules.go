@@ -20,8 +20,8 @@ const (
 	insistsAfter = conflictEvery * 3 / 2
 )
 
-// A sight is what one iteration knows about one group. Instants are 0 for never.
-type sight struct {
+// An input is what one iteration knows about one group. Instants are 0 for never.
+type input struct {
 	timing
 	now time.Duration
 	// lower is set on the node with the lower ID, which wins a tie.
@@ -35,7 +35,7 @@ type sight struct {
 	eligible bool
 	// barred means that this node must give the group up, and unplugged that a link of the group has no carrier.
 	barred, unplugged bool
-	own               post
+	own               entry
 	// bound is how long this node's promise to the peer still runs.
 	bound time.Duration
 	// silent is since when this node has heard no heartbeat. Before reconnected it may have been cut off.
@@ -43,13 +43,13 @@ type sight struct {
 	// evidence means that this node has recently been shown not to be cut off. connected means that
 	// the gateway has shown it.
 	evidence, connected bool
-	rival
+	peerState
 }
 
-// A rival is what a node knows about its peer on the LAN.
-type rival struct {
+// A peerState is what a node knows about its peer on the LAN.
+type peerState struct {
 	// peer is the entry in a recent advertisement, which arrived at heardAt.
-	peer    post
+	peer    entry
 	heardAt time.Duration
 	// mutual means that the peer hears this node. credible means that it hears this node or its gateway.
 	mutual, credible bool
@@ -66,20 +66,20 @@ type rival struct {
 }
 
 // outranked reports whether the peer should have the group if both nodes want it.
-func (s sight) outranked() bool {
-	order := cmp.Or(cmp.Compare(s.peer.missing, s.own.missing), cmp.Compare(s.own.priority, s.peer.priority))
-	return order < 0 || order == 0 && !s.lower
+func (in input) outranked() bool {
+	order := cmp.Or(cmp.Compare(in.peer.missing, in.own.missing), cmp.Compare(in.own.priority, in.peer.priority))
+	return order < 0 || order == 0 && !in.lower
 }
 
 // tolerates reports whether this node leaves the group to a peer that serves it. A peer that hears
 // neither this node nor a gateway may serve nobody. Priorities then decide, as in VRRP.
-func (s sight) tolerates() bool {
-	return s.credible || !s.preempts || s.own.priority <= s.peer.priority
+func (in input) tolerates() bool {
+	return in.credible || !in.preempts || in.own.priority <= in.peer.priority
 }
 
 // actions are what one iteration does for one group.
 type actions struct {
-	stance                      stance
+	state                       groupState
 	probe, keep, take, announce bool
 	// confirms means that the probe only confirms an earlier one, and may be left out.
 	confirms bool
@@ -94,7 +94,7 @@ type actions struct {
 }
 
 // concernPeer reports whether the peer must get an advertisement at once.
-func (a actions) concernPeer() bool { return a.announce || a.probe && a.stance == taking }
+func (a actions) concernPeer() bool { return a.announce || a.probe && a.state == taking }
 
 // A contest is this node's attempt to own one group without its peer.
 type contest struct {
@@ -111,13 +111,13 @@ type contest struct {
 	tookAt time.Duration
 	// pauseUntil is the end of the peer's turn, after an attempt of this node that served nothing.
 	pauseUntil time.Duration
-	tenure
+	leaseState
 }
 
-// A tenure is the part of a contest that belongs to one lease.
-type tenure struct {
-	// rivalSince is since when the peer advertises that it serves too.
-	rivalSince time.Duration
+// A leaseState is the part of a contest that belongs to one lease.
+type leaseState struct {
+	// bothServeSince is since when the peer advertises that it serves too.
+	bothServeSince time.Duration
 	// answeredSince and answeredAt are the first and the last of a series of answers of a second owner.
 	answeredSince, answeredAt time.Duration
 	// metAt is when the peer last advertised, and probeSeenAt when it last probed.
@@ -128,77 +128,77 @@ type tenure struct {
 }
 
 // step applies the rules of "The LAN" in ../DESIGN.md: Keep and Yield with a lease, Take and Shun without one.
-func (c contest) step(s sight) (contest, actions) {
+func (c contest) step(in input) (contest, actions) {
 	var a actions
-	if s.leased {
-		c, a = c.keep(s)
+	if in.leased {
+		c, a = c.keep(in)
 	} else {
-		c, a = c.standBy(s)
+		c, a = c.standBy(in)
 	}
-	c, a.shun = c.shun(s)
+	c, a.shun = c.shun(in)
 	return c, a
 }
 
 // standBy is the step of a node without a lease.
-func (c contest) standBy(s sight) (contest, actions) {
+func (c contest) standBy(in input) (contest, actions) {
 	// A lease that has ended sooner was interrupted, and shows no fault of the addresses.
-	if servedNothing := c.tookAt != 0 && s.now-c.tookAt >= s.promise; servedNothing {
-		c = pause(s)
+	if servedNothing := c.tookAt != 0 && in.now-c.tookAt >= in.promise; servedNothing {
+		c = pause(in)
 	}
-	c.tookAt, c.tenure = 0, tenure{}
-	peersTurn := s.now < c.pauseUntil
-	if !s.fit || peersTurn {
+	c.tookAt, c.leaseState = 0, leaseState{}
+	peersTurn := in.now < c.pauseUntil
+	if !in.fit || peersTurn {
 		c.probes = 0
-		return c.listen(s), actions{stance: idle, due: c.pauseUntil}
+		return c.listen(in), actions{state: idle, due: c.pauseUntil}
 	}
-	return c.listen(s).take(s)
+	return c.listen(in).take(in)
 }
 
 // shun reports whether to refuse the heartbeats of a leader that only sends, and so serves nobody.
-func (c contest) shun(s sight) (contest, bool) {
+func (c contest) shun(in input) (contest, bool) {
 	var (
-		couldTake  = !s.leased && s.able && s.evidence
-		peerIsDeaf = s.peer.stance != unknown && !s.credible
-		leftToPeer = s.peer.stance >= taking && s.tolerates()
-		outdoes    = s.eligible && s.connected && s.own.missing < s.peer.missing
-		replaces   = peerIsDeaf && !leftToPeer || s.stranded && outdoes
+		couldTake  = !in.leased && in.able && in.evidence
+		peerIsDeaf = in.peer.state != unknown && !in.credible
+		leftToPeer = in.peer.state >= taking && in.tolerates()
+		outdoes    = in.eligible && in.connected && in.own.missing < in.peer.missing
+		replaces   = peerIsDeaf && !leftToPeer || in.stranded && outdoes
 	)
 	if !couldTake || !replaces {
 		c.deafSince = 0
 		return c, false
 	}
-	c.deafSince = cmp.Or(c.deafSince, s.now)
-	return c, s.now-c.deafSince >= s.pace
+	c.deafSince = cmp.Or(c.deafSince, in.now)
+	return c, in.now-c.deafSince >= in.pace
 }
 
 // pause gives the peer a turn. The lower ID would otherwise keep it from taking over for ever.
-func pause(s sight) contest { return contest{pauseUntil: s.now + s.promise*3/2} }
+func pause(in input) contest { return contest{pauseUntil: in.now + in.promise*3/2} }
 
 // byProbesAlone reports whether this node has neither heartbeats nor advertisements to go by.
-func (s sight) byProbesAlone() bool { return s.alone && s.peer.stance == unknown }
+func (in input) byProbesAlone() bool { return in.alone && in.peer.state == unknown }
 
 // yields returns why an owner must give up its lease from the LAN, or "". The names are those of the
 // table "Yield" in ../DESIGN.md.
-func (c contest) yields(s sight) string {
+func (c contest) yields(in input) string {
 	var (
-		unfit          = !s.fit && !s.answers
-		bothServe      = s.peer.stance == serving && s.credible
-		betterRival    = bothServe && s.outranked()
-		lastingRival   = bothServe && s.now-c.rivalSince >= s.promise/2
-		unheard        = s.peer.stance == taking && s.credible && !s.mutual
-		noArbiter      = !s.credible && !s.connected
-		lowerPriority  = noArbiter && s.peer.stance >= taking && s.peer.priority > s.own.priority
-		outdone        = s.peer.stance == ready && s.mutual && s.peer.missing < s.own.missing
-		peersTurn      = s.now < c.pauseUntil
-		markedReply    = s.byProbesAlone() && s.contested
-		answered       = s.byProbesAlone() && s.claimed
-		losesTie       = answered && !s.lower
-		keepsAnswering = answered && s.now-c.answeredSince >= insistsAfter
+		unfit           = !in.fit && !in.answers
+		bothServe       = in.peer.state == serving && in.credible
+		betterOwner     = bothServe && in.outranked()
+		lastingConflict = bothServe && in.now-c.bothServeSince >= in.promise/2
+		unheard         = in.peer.state == taking && in.credible && !in.mutual
+		noArbiter       = !in.credible && !in.connected
+		lowerPriority   = noArbiter && in.peer.state >= taking && in.peer.priority > in.own.priority
+		outdone         = in.peer.state == ready && in.mutual && in.peer.missing < in.own.missing
+		peersTurn       = in.now < c.pauseUntil
+		markedReply     = in.byProbesAlone() && in.contested
+		answered        = in.byProbesAlone() && in.claimed
+		losesTie        = answered && !in.lower
+		keepsAnswering  = answered && in.now-c.answeredSince >= insistsAfter
 	)
 	switch {
 	case unfit:
 		return "this node cannot serve the addresses"
-	case betterRival, lastingRival:
+	case betterOwner, lastingConflict:
 		return "the peer serves the addresses too"
 	case unheard, lowerPriority:
 		return "the peer does not hear this node, and takes the addresses"
@@ -213,60 +213,60 @@ func (c contest) yields(s sight) string {
 }
 
 // keep is the step of a node with a lease.
-func (c contest) keep(s sight) (contest, actions) {
+func (c contest) keep(in input) (contest, actions) {
 	c.probes, c.refuted = 0, false
-	c.probedAt = cmp.Or(c.probedAt, s.now)
-	if s.answers {
+	c.probedAt = cmp.Or(c.probedAt, in.now)
+	if in.answers {
 		c.tookAt = 0
 	}
-	if s.legacy && s.wanted && s.own.missing > 0 {
-		c.pauseUntil = s.now + 3*s.promise // such a peer may take the group on the silence of these addresses
+	if in.legacy && in.wanted && in.own.missing > 0 {
+		c.pauseUntil = in.now + 3*in.promise // such a peer may take the group on the silence of these addresses
 	}
-	c.tenure = c.observe(s)
-	a := actions{stance: serving, yield: c.yields(s)}
+	c.leaseState = c.observe(in)
+	a := actions{state: serving, yield: c.yields(in)}
 	// A lease that serves nothing would only keep the peer from serving.
-	justTook := c.tookAt != 0 && s.now-c.tookAt < s.promise
+	justTook := c.tookAt != 0 && in.now-c.tookAt < in.promise
 	// The lost link may have carried all that the peer heard, and a hand-over to a deaf peer takes a timeout to fail.
-	leavesUnheard := s.barred && s.unplugged
-	a.keep = a.yield == "" && (s.answers || justTook) && !leavesUnheard
+	leavesUnheard := in.barred && in.unplugged
+	a.keep = a.yield == "" && (in.answers || justTook) && !leavesUnheard
 	a.urgent = a.keep
 	if !a.keep {
-		a.due = s.now + s.tick() // the peer waits to hear that the lease has ended
+		a.due = in.now + in.tick() // the peer waits to hear that the lease has ended
 		return c, a
 	}
-	if s.byProbesAlone() && s.now-c.probedAt >= conflictEvery {
-		a.probe, c.probedAt = true, s.now
+	if in.byProbesAlone() && in.now-c.probedAt >= conflictEvery {
+		a.probe, c.probedAt = true, in.now
 	}
-	if c.owed && s.now-c.announcedAt >= conflictEvery {
+	if c.owed && in.now-c.announcedAt >= conflictEvery {
 		a.announce = true
-		c.owed, c.announcedAt = false, s.now
+		c.owed, c.announcedAt = false, in.now
 	}
 	return c, a
 }
 
 // observe notes whether the peer serves the addresses, or may have served them on its side of a split.
-func (t tenure) observe(s sight) tenure {
-	t.metAt = cmp.Or(t.metAt, s.now)
-	if s.peer.stance != serving {
-		t.rivalSince = 0
-	} else if t.rivalSince == 0 {
-		t.rivalSince, t.owed = s.now, true
+func (t leaseState) observe(in input) leaseState {
+	t.metAt = cmp.Or(t.metAt, in.now)
+	if in.peer.state != serving {
+		t.bothServeSince = 0
+	} else if t.bothServeSince == 0 {
+		t.bothServeSince, t.owed = in.now, true
 	}
-	if s.peer.stance != unknown {
-		wasApart := s.now-t.metAt > s.promise
+	if in.peer.state != unknown {
+		wasApart := in.now-t.metAt > in.promise
 		t.owed = t.owed || wasApart
-		t.metAt = s.now
-	} else if s.probed {
-		wasApart := t.probeSeenAt == 0 || s.now-t.probeSeenAt > 3*conflictEvery
+		t.metAt = in.now
+	} else if in.probed {
+		wasApart := t.probeSeenAt == 0 || in.now-t.probeSeenAt > 3*conflictEvery
 		t.owed = t.owed || wasApart
-		t.probeSeenAt = s.now
+		t.probeSeenAt = in.now
 	}
-	if s.claimed {
+	if in.claimed {
 		// Only the first answer is contradicted. If more follow, this node yields, and clients must stay with the other.
-		if s.now-t.answeredAt > insistsAfter || !s.byProbesAlone() {
-			t.answeredSince, t.owed = s.now, true
+		if in.now-t.answeredAt > insistsAfter || !in.byProbesAlone() {
+			t.answeredSince, t.owed = in.now, true
 		}
-		t.answeredAt = s.now
+		t.answeredAt = in.now
 	}
 	return t
 }

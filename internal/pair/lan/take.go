@@ -5,24 +5,24 @@ import "time"
 // This file has the rules Take, The slow path and Rank of ../DESIGN.md. It is pure.
 
 // peerIsFree reports whether the peer advertises that it has no lease.
-func (s sight) peerIsFree() bool { return s.peer.stance == idle || s.peer.stance == ready }
+func (in input) peerIsFree() bool { return in.peer.state == idle || in.peer.state == ready }
 
 // defers reports whether the peer goes first, when neither node has a lease that the other knows of.
-func (s sight) defers() bool {
+func (in input) defers() bool {
 	var (
-		betterStandby = s.peer.stance == ready && s.credible && s.outranked()
-		markedReply   = s.peer.stance == unknown && s.contested
-		losesTie      = s.peer.stance == unknown && s.probed && !s.lower
+		betterStandby = in.peer.state == ready && in.credible && in.outranked()
+		markedReply   = in.peer.state == unknown && in.contested
+		losesTie      = in.peer.state == unknown && in.probed && !in.lower
 	)
 	return betterStandby || markedReply || losesTie
 }
 
 // listen notes an advertisement that keeps this node from taking over.
-func (c contest) listen(s sight) contest {
-	winsRace := c.probes > 1 && !s.outranked() && s.mutual
-	peerHolds := s.peer.stance == serving || s.peer.stance == taking && !winsRace
-	if peerHolds && s.tolerates() && s.heardAt > c.heldAt {
-		c.heldAt = s.heardAt
+func (c contest) listen(in input) contest {
+	winsRace := c.probes > 1 && !in.outranked() && in.mutual
+	peerHolds := in.peer.state == serving || in.peer.state == taking && !winsRace
+	if peerHolds && in.tolerates() && in.heardAt > c.heldAt {
+		c.heldAt = in.heardAt
 		c.probes, c.refuted = 0, false
 	}
 	return c
@@ -38,46 +38,46 @@ type series struct {
 }
 
 // plan lets a series end one timeout after the peer can last have renewed a lease, and not before this node's promise.
-func (c contest) plan(s sight) series {
+func (c contest) plan(in input) series {
 	var (
-		released      = s.peerIsFree() && c.heldAt != 0
-		mayBeElecting = s.peerIsFree() && c.heldAt == 0
-		slowPath      = c.refuted || !s.advertises
-		ownerAnswered = c.refuted && (c.probes == 0 || s.claimed)
+		released      = in.peerIsFree() && c.heldAt != 0
+		mayBeElecting = in.peerIsFree() && c.heldAt == 0
+		slowPath      = c.refuted || !in.advertises
+		ownerAnswered = c.refuted && (c.probes == 0 || in.claimed)
 	)
-	p := series{need: quickProbes, gap: s.promise / quickShare, end: max(s.silent, s.reconnected, c.heldAt) + s.promise}
+	p := series{need: quickProbes, gap: in.promise / quickShare, end: max(in.silent, in.reconnected, c.heldAt) + in.promise}
 	switch {
 	case released:
 		p.end = 0
 	case mayBeElecting:
-		p.end = max(p.end, s.silent+s.promise*3/2)
+		p.end = max(p.end, in.silent+in.promise*3/2)
 	case slowPath:
-		p.need, p.gap = slowProbes, s.promise/slowProbes
+		p.need, p.gap = slowProbes, in.promise/slowProbes
 	}
 	p.next = c.probedAt + p.gap
 	if ownerAnswered {
-		p.next = c.probedAt + s.promise // the owner is alive, so there is no hurry
-		if lapse := p.end - quickProbes*s.promise/quickShare; c.probedAt < lapse {
+		p.next = c.probedAt + in.promise // the owner is alive, so there is no hurry
+		if lapse := p.end - quickProbes*in.promise/quickShare; c.probedAt < lapse {
 			p.next = lapse // unless its last known lease gave the answer
 		}
 	}
-	p.end = max(p.end, s.now+s.bound)
+	p.end = max(p.end, in.now+in.bound)
 	p.start = p.end - time.Duration(p.need)*p.gap
 	return p
 }
 
 // discount forgets the probes that prove nothing.
-func (c contest) discount(s sight, p series) contest {
-	if mayHaveMissedAnswer := !s.claimed && c.probes > 0 && s.now > p.next+s.promise/2; mayHaveMissedAnswer {
+func (c contest) discount(in input, p series) contest {
+	if mayHaveMissedAnswer := !in.claimed && c.probes > 0 && in.now > p.next+in.promise/2; mayHaveMissedAnswer {
 		c.probes = 0
-		c.refuted = c.refuted && s.evidence
+		c.refuted = c.refuted && in.evidence
 	}
 	var (
-		opposed  = s.claimed || s.defers()
-		tooEarly = s.now < p.start
+		opposed  = in.claimed || in.defers()
+		tooEarly = in.now < p.start
 		// Beside an owner that answers, evidence is sought only after the first unanswered probe.
 		awaitsEvidence = c.refuted && c.probes == 1
-		mayBeCutOff    = !s.evidence && !awaitsEvidence
+		mayBeCutOff    = !in.evidence && !awaitsEvidence
 	)
 	if opposed || tooEarly || mayBeCutOff {
 		c.probes = 0
@@ -86,44 +86,44 @@ func (c contest) discount(s sight, p series) contest {
 }
 
 // take is the step of a fit node without a lease.
-func (c contest) take(s sight) (contest, actions) {
-	c.refuted = s.claimed || c.refuted && !s.peerIsFree()
-	p := c.plan(s)
-	c = c.discount(s, p)
+func (c contest) take(in input) (contest, actions) {
+	c.refuted = in.claimed || c.refuted && !in.peerIsFree()
+	p := c.plan(in)
+	c = c.discount(in, p)
 	var (
 		probeAt      = max(p.start, p.next)
-		overdueAt    = c.heldAt + s.pace*3/2
+		overdueAt    = c.heldAt + in.pace*3/2
 		ownerAnswers = c.refuted && c.probes == 0
 	)
-	a := actions{stance: ready, due: probeAt, urgent: s.now > overdueAt && !ownerAnswers}
+	a := actions{state: ready, due: probeAt, urgent: in.now > overdueAt && !ownerAnswers}
 	switch ownerAdvertises := c.heldAt != 0 && !a.urgent && !c.refuted; {
-	case s.bound > 0 && s.peerIsFree():
-		a.due = min(a.due, s.now+s.tick()) // the peer may release this node from its promise
+	case in.bound > 0 && in.peerIsFree():
+		a.due = min(a.due, in.now+in.tick()) // the peer may release this node from its promise
 	case ownerAdvertises:
-		a.due = min(a.due, overdueAt+s.tick())
+		a.due = min(a.due, overdueAt+in.tick())
 	}
 	switch {
-	case s.defers(), s.now < probeAt:
-	case !s.evidence && !ownerAnswers:
+	case in.defers(), in.now < probeAt:
+	case !in.evidence && !ownerAnswers:
 	// The probes of a node that only sends would keep its peer from taking over.
 	case c.probes < p.need:
-		a.probe, a.due = true, s.now+p.gap
+		a.probe, a.due = true, in.now+p.gap
 		a.confirms = p.need == quickProbes && c.probes > 0
 		c.probes++
-		c.probedAt = s.now
-	case s.now >= p.end:
+		c.probedAt = in.now
+	case in.now >= p.end:
 		a.take = true
 	default:
 		a.due = p.end
 	}
 	// An owner that answers the first probe need not hear of this attempt.
 	if c.probes > 1 {
-		a.stance = taking
+		a.state = taking
 	}
 	return c, a
 }
 
 // took returns the contest of a node that has just taken a lease, and so announces the addresses.
-func took(s sight) contest {
-	return contest{tookAt: s.now, probedAt: s.now, tenure: tenure{announcedAt: s.now}}
+func took(in input) contest {
+	return contest{tookAt: in.now, probedAt: in.now, leaseState: leaseState{announcedAt: in.now}}
 }

@@ -106,7 +106,7 @@ type knowledge struct {
 	unheard error
 	// ackedAt is dialogue.ackedAt. routedAt is when the gateway last forwarded an advertisement.
 	ackedAt, routedAt time.Duration
-	// apart is set during an episode, and silent if the gateway does not answer then.
+	// apart is set during a heartbeatLoss, and silent if the gateway does not answer then.
 	apart, silent bool
 }
 

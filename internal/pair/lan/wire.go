@@ -138,8 +138,8 @@ func (w *wire) ask(link string, kind Kind, src, addr netip.Addr, to net.Hardware
 // probe asks who has an address, without changing any neighbour cache.
 func (w *wire) probe(t Target) error { return w.ask(t.Link, Tap, netip.Addr{}, t.Addr, nil) }
 
-// A sighting is a claim of an address, or a probe for it.
-type sighting struct {
+// A neighborFrame is an ARP or neighbour discovery frame that claims an address, or probes for it.
+type neighborFrame struct {
 	link  string
 	addr  netip.Addr
 	mac   string
@@ -151,16 +151,16 @@ type sighting struct {
 	unasked bool
 }
 
-func (s sighting) of(t Target) bool { return s.addr == t.Addr && s.link == t.Link }
+func (f neighborFrame) of(t Target) bool { return f.addr == t.Addr && f.link == t.Link }
 
-// sightings returns the claims and probes since the last call.
-func (w *wire) sightings() (out []sighting) {
+// neighborFrames returns the claims and probes since the last call.
+func (w *wire) neighborFrames() (out []neighborFrame) {
 	links := w.cfg.Links()
 	w.drain(func(key socketKey, frame []byte) {
 		if m, ok := neighbor.Parse(frame); ok {
 			own := slices.ContainsFunc(links, func(l vip.Link) bool { return bytes.Equal(l.MAC, m.MAC) })
 			virtual := bytes.HasPrefix(m.MAC, []byte{0, 0, 0x5e, 0}) // RFC 9568 7.3
-			out = append(out, sighting{
+			out = append(out, neighborFrame{
 				link: key.link, addr: m.Addr, mac: m.MAC.String(), probe: m.Probe,
 				own:     own && !(virtual && isUnicast(frame)),
 				shared:  own || virtual,

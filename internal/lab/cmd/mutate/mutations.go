@@ -187,7 +187,7 @@ var mutations = []mutation{
 	},
 	{
 		"sim-P8", "a node whose peer is gone needs no gateway",
-		"internal/pair/lan/sight.go", "noArbiter || excused || e.solitude.gone", "noArbiter || excused && !excused",
+		"internal/pair/lan/input.go", "noArbiter || excused || loss.deadTimer.gone", "noArbiter || excused && !excused",
 		inSimulation + "-vrrp -shrink=false -to 300", `unserved, .*`,
 	},
 	{
@@ -198,7 +198,7 @@ var mutations = []mutation{
 	},
 	{
 		"sim-moves", "a gateway counts as silent only if both nodes have found it so",
-		"internal/pair/lan/sight.go", "r.status.Own.Preflight.Silent && r.status.Peer.Preflight.Silent", "true",
+		"internal/pair/lan/input.go", "it.status.Own.Preflight.Silent && it.status.Peer.Preflight.Silent", "true",
 		inSimulation + "-vrrp -shrink=false -to 20", `not as in the manual, .* moves if .*`,
 	},
 	{
