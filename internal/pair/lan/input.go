@@ -1,40 +1,43 @@
 package lan
 
 import (
-	"net/netip"
 	"slices"
 	"time"
 )
 
-// This file gathers the inputs of the rules.
+// This file gathers the inputs of the rules. It sends no frame and changes no state.
 
-// assess returns what holds for all groups, and whether a carrier is evidence enough.
-func (l *loop) assess(it iteration) (in input, carrierSuffices bool) {
-	loss, gateway := l.loss, it.known.gateway
-	if mac := l.wire.gatewayAnswer(gateway); mac != nil {
-		loss.reach = loss.reach.answer(it.now, it.timing)
-		l.learn(func(k *knowledge) { k.gateway.mac = mac })
-		l.setUnreached(netip.Addr{}, gateway)
+// commonInput returns what holds for all groups.
+func (l *loop) commonInput(it iteration) input {
+	gateway := l.loss.reach.flags(it.now, it.timing)
+	return input{timing: it.timing, now: it.now, lower: it.lower(), connected: gateway.has(connected), peerState: l.peerState(it)}
+}
+
+func (l *loop) carrierFacts(it iteration) carrierFacts {
+	gateway, own, peer := it.known.gateway, it.status.Own, it.status.Peer
+	return carrierFacts{
+		hasCarrier:      len(it.links) > 0,
+		noGateway:       gateway.Link != "" && !gateway.Addr.IsValid(),
+		waived:          l.cfg.Waived(),
+		peerGone:        l.loss.deadTimer.gone,
+		notes:           notes{peerStops: peer.Stopping, missesGateway: own.Preflight.Silent, peerMissesGateway: peer.Preflight.Silent},
+		advertised:      l.heardAt > l.loss.began,
+		peer:            l.peer.flags,
+		gatewayAnswered: l.loss.reach.answered != 0,
+		cutOff:          l.loss.isCutOff(it),
 	}
-	in = input{timing: it.timing, now: it.now, lower: it.lower(), connected: loss.reach.flags(it.now, it.timing).has(connected), peerState: l.peerState(it)}
-	seen := loss.began // when the peer last showed that it could take over
-	if in.credible {
-		seen = max(seen, l.heardAt)
+}
+
+// peerSeenAt returns when the peer last showed that it could take over. That restarts the deadTimer.
+func (l *loop) peerSeenAt(it iteration, peer peerState) time.Duration {
+	noCarrier, someHeartbeats := len(it.links) == 0, it.quiet() < len(it.groups)
+	switch {
+	case noCarrier, someHeartbeats: // without a carrier this node learns nothing
+		return it.now
+	case peer.credible:
+		return max(l.loss.began, l.heardAt)
 	}
-	if len(it.links) == 0 || it.quiet() < len(it.groups) {
-		seen = it.now // without a carrier this node learns nothing
-	}
-	loss.deadTimer = loss.deadTimer.step(seen, loss.reach, it.timing)
-	peerStops := it.status.Peer.Stopping
-	bothMissGateway := it.status.Own.Preflight.Silent && it.status.Peer.Preflight.Silent
-	if l.heardAt > loss.began { // an advertisement is newer than the notes
-		peerStops = l.peer.has(stopping)
-		answeredNeither := loss.reach.answered == 0 && !l.peer.has(connected|justAnswered)
-		bothMissGateway = bothMissGateway && answeredNeither || l.peer.has(cutOff) && loss.isCutOff(it)
-	}
-	excused := peerStops || bothMissGateway
-	noArbiter := gateway.Link != "" && !gateway.Addr.IsValid() || l.cfg.Waived()
-	return in, (noArbiter || excused || loss.deadTimer.gone) && len(it.links) > 0
+	return l.loss.began
 }
 
 // peerState returns what this node knows about its peer in all groups.
@@ -60,8 +63,14 @@ func (l *loop) ackFor(g watched) time.Duration {
 	return l.ackedAt
 }
 
-func (l *loop) evidenceFor(g watched) time.Duration {
-	return max(l.loss.reach.answered, l.ackFor(g))
+// unreachedTargets returns a group's addresses on the gateway's link, if the gateway answers the peer and not this node.
+func (l *loop) unreachedTargets(it iteration, g watched) []Target {
+	peerListsGroup := l.hearsPeer(it) && l.peer.entries[keyOf(g.id)].state != unknown
+	onlyPeerHasGateway := l.peer.has(justAnswered) && l.loss.staysCutOff(it)
+	if !peerListsGroup || !onlyPeerHasGateway {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(g.targets), func(t Target) bool { return t.Link != it.known.gateway.Link })
 }
 
 // inputOf completes the input of one group.
@@ -89,19 +98,8 @@ func (l *loop) inputOf(it iteration, g watched, in input, seen []neighborFrame) 
 	if l.hearsPeer(it) {
 		in.peer = l.peer.entries[keyOf(g.id)]
 	}
-	// Reaching the clients is part of being fit.
-	behind := in.peer.state != unknown && l.peer.has(justAnswered) && l.loss.staysCutOff(it)
+	in.own.missing += len(l.unreachedTargets(it, g)) // reaching the clients is part of being fit
 	for _, t := range g.targets {
-		if behind && t.Link == it.known.gateway.Link {
-			in.own.missing++
-			if !l.cfg.onLink(t.Link, l.addrOf(it.status.PeerID)) && !l.knowledge().unreached.IsValid() {
-				l.setUnreached(t.Addr, it.known.gateway) // heartbeats may return without that link, and the peer must not hand back
-			}
-		}
-		if slices.Contains(it.links, t.Link) {
-			_, err := l.wire.listen(t.Link, Tap)
-			l.debug("cannot listen for probes", err)
-		}
 		for _, f := range seen {
 			if f.of(t) && in.heeds(f) && l.mayBePeer(it, f) {
 				in.claimed, in.probed = in.claimed || !f.probe, in.probed || f.probe

@@ -3,6 +3,7 @@ package lan
 import (
 	"errors"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -175,43 +176,38 @@ func (l *loop) survey() iteration {
 	return it
 }
 
-// contend is the iteration of a heartbeatLoss.
+// contend is the iteration during a heartbeatLoss. It reads the wire, applies the rules, advertises the result, and then changes the leases.
 func (l *loop) contend(it iteration, hello, replies bool) (due time.Duration) {
 	seen := l.wire.neighborFrames()
 	if l.loss == nil {
 		l.loss, seen = &heartbeatLoss{began: it.now, contests: map[string]contest{}}, nil
 	}
-	if len(it.links) > len(l.loss.last.links) && it.known.gateway.Link == "" {
-		wait.Notify(l.rewired) // a new process has just read its addresses, and only a preflight finds their gateway
-	}
 	loss := l.loss
-	if it.quiet() > loss.last.quiet() {
-		it.groups[0].owner.Reconsider()
-	}
-	paused, replugged := it.now-loss.last.now > it.promise, it.plugged && !loss.last.plugged
-	gatewayIsBack := loss.peerCutOff && l.peer.has(justAnswered) && loss.isCutOff(it)
-	if gatewayIsBack {
-		loss.peerRegainedAt = it.now
-	}
-	loss.peerCutOff = l.peer.has(cutOff)
-	loss.reach = loss.reach.resume(paused, replugged || gatewayIsBack)
-	loss.last = it
-	base, carrierSuffices := l.assess(it)
+	l.noteChanges(it)
+	l.readGatewayAnswer(it)
+	common := l.commonInput(it)
+	loss.deadTimer = loss.deadTimer.step(l.peerSeenAt(it, common.peerState), loss.reach, it.timing)
+	carrier := l.carrierFacts(it)
+	evidenceAt := func(g watched) time.Duration { return carrier.evidenceAt(it.now, loss.reach.answered, l.ackFor(g)) }
 	it.hindered = l.Hindrance() != nil
+
 	entries := map[uint32]entry{}
 	// A peer that is cut off must soon learn whether this node has the gateway.
 	urgent := l.peer.has(cutOff) && l.hearsPeer(it) && !loss.isCutOff(it)
 	inputs, todo := make([]input, len(it.groups)), make([]actions, len(it.groups))
 	for i, g := range it.groups {
-		in := l.inputOf(it, g, base, seen)
-		in.evidence = carrierSuffices || it.recent(it.now, l.evidenceFor(g))
+		in := l.inputOf(it, g, common, seen)
+		in.evidence = it.recent(it.now, evidenceAt(g))
+		l.reportUnreached(it, g)
+		l.listenForProbes(it, g)
 		inputs[i], todo[i] = in, l.decide(it, g, in)
 		l.reportPeer(it, g, in)
 		entries[keyOf(g.id)] = entry{todo[i].state, in.own.missing, in.own.priority}
-		needsGateway := !carrierSuffices && it.now-l.ackFor(g) > it.pace*3/2
+		needsGateway := !carrier.suffices() && it.now-l.ackFor(g) > it.pace*3/2
 		urgent = urgent || todo[i].urgent && needsGateway
 	}
 	loss.reach.serving = slices.ContainsFunc(inputs, func(in input) bool { return in.leased && in.alone })
+
 	asked := l.askGateway(it, urgent)
 	if l.cfg.Now()-it.now > it.promise {
 		return it.now // after such a pause, the entries would claim a lease that has ended
@@ -223,13 +219,58 @@ func (l *loop) contend(it iteration, hello, replies bool) (due time.Duration) {
 		l.advertise(it, entries, ask)
 	}
 	for i, g := range it.groups {
-		from := l.evidenceFor(g)
-		if carrierSuffices {
-			from = it.now
-		}
-		l.act(g, inputs[i], todo[i], min(from, l.sentAt(l.seq)))
+		l.act(g, inputs[i], todo[i], min(evidenceAt(g), l.sentAt(l.seq)))
 	}
 	return l.nextDue(it, todo, urgent)
+}
+
+// noteChanges reacts to what differs from the last iteration.
+func (l *loop) noteChanges(it iteration) {
+	loss := l.loss
+	if len(it.links) > len(loss.last.links) && it.known.gateway.Link == "" {
+		wait.Notify(l.rewired) // a new process has just read its addresses, and only a preflight finds their gateway
+	}
+	if it.quiet() > loss.last.quiet() {
+		it.groups[0].owner.Reconsider()
+	}
+	paused, replugged := it.now-loss.last.now > it.promise, it.plugged && !loss.last.plugged
+	gatewayIsBack := loss.peerCutOff && l.peer.has(justAnswered) && loss.isCutOff(it)
+	if gatewayIsBack {
+		loss.peerRegainedAt = it.now
+	}
+	loss.peerCutOff = l.peer.has(cutOff)
+	loss.reach = loss.reach.resume(paused, replugged || gatewayIsBack)
+	loss.last = it
+}
+
+// readGatewayAnswer records an answer of the gateway, if one has arrived.
+func (l *loop) readGatewayAnswer(it iteration) {
+	mac := l.wire.gatewayAnswer(it.known.gateway)
+	if mac == nil {
+		return
+	}
+	l.loss.reach = l.loss.reach.answer(it.now, it.timing)
+	l.learn(func(k *knowledge) { k.gateway.mac = mac })
+	l.setUnreached(netip.Addr{}, it.known.gateway)
+}
+
+// reportUnreached keeps the addresses on the gateway's link missing after the heartbeatLoss. The heartbeats
+// may return on another link, and the peer must not hand back.
+func (l *loop) reportUnreached(it iteration, g watched) {
+	for _, t := range l.unreachedTargets(it, g) {
+		if !l.cfg.onLink(t.Link, l.addrOf(it.status.PeerID)) && !l.knowledge().unreached.IsValid() {
+			l.setUnreached(t.Addr, it.known.gateway)
+		}
+	}
+}
+
+func (l *loop) listenForProbes(it iteration, g watched) {
+	for _, t := range g.targets {
+		if slices.Contains(it.links, t.Link) {
+			_, err := l.wire.listen(t.Link, Tap)
+			l.debug("cannot listen for probes", err)
+		}
+	}
 }
 
 // reportPeer tells the Keeper that the LAN shows the peer, if it does.

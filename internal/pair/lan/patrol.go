@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -53,48 +54,87 @@ func (w *Watcher) keepPatrolling(ctx context.Context) {
 	}
 }
 
-// round probes the leader of one group, and returns the time until the next round or 0. If the leader
-// does not answer, the gateway shows which of the two nodes has the faulty port.
+// round probes the leader of one group, and returns the time until the next round or 0.
 func (p *patrol) round(ctx context.Context) time.Duration {
-	if addr := p.knowledge().unreached; addr.IsValid() && !p.withShare(pollShare).checkReach(ctx, addr, 1, true) {
-		return slowAsk - answerWithin
+	if addr := p.knowledge().unreached; addr.IsValid() {
+		regainedGateway := p.withShare(pollShare).checkReach(ctx, addr, 1, true)
+		if !regainedGateway {
+			return slowAsk - answerWithin
+		}
 	}
 	s, known := p.cfg.Keeper.Status(), p.cfg.Node.Known()
 	peerFailedTest := s.Peer.Preflight.Silent && s.Peer.Preflight.Fault != "" // a poll alone moves nothing
 	suspected := peerFailedTest && !s.Own.Preflight.Silent
-	for id, g := range p.cfg.Keeper.Vote().Groups() { // in random order
+	l, linkDown := p.pickLeader(known.Tiebreak.Gateway, suspected)
+	if linkDown {
+		return slowAsk // nothing rouses the patrol when a link returns
+	}
+	if l != nil {
+		p.checkLeader(ctx, l, suspected)
+		standbys := len(known.Nodes) - 1
+		return max(l.view.Promise, slowAsk) * time.Duration(standbys)
+	}
+	p.missed = false
+	if justStarted := p.cfg.Now()-p.started < patrolIdle; s.Active && justStarted {
+		return answerWithin // nothing rouses the patrol when a new process has read its addresses
+	}
+	return 0
+}
+
+// A leader is that of one group, with the address at which the patrol probes it, and the gateway on that link.
+type leader struct {
+	group   pair.Group
+	view    pair.View
+	target  Target
+	gateway Gateway
+}
+
+// pickLeader returns a random leader that this node follows and must probe, or nil. setting names the gateway.
+// The heartbeats watch their own link, so that link counts only if the leader is suspected.
+func (p *patrol) pickLeader(setting string, suspected bool) (_ *leader, linkDown bool) {
+	for id, g := range p.cfg.Keeper.Vote().Groups() {
 		v, owner := g.View(), p.cfg.Owner(id)
 		follows := !v.Leading && !v.OnLAN && !v.Quiet()
 		if !follows || owner == nil {
 			continue
 		}
-		targets := slices.DeleteFunc(perLink(owner.Targets()), func(o Target) bool { return !suspected && p.cfg.onLink(o.Link, p.addrOf(v.Leader)) })
-		gateway, err := p.cfg.gatewayOf(known.Tiebreak.Gateway, targets)
+		targets := perLink(owner.Targets())
+		if !suspected {
+			targets = slices.DeleteFunc(targets, func(t Target) bool { return p.cfg.onLink(t.Link, p.addrOf(v.Leader)) })
+		}
+		gateway, err := p.cfg.gatewayOf(setting, targets)
 		if errors.Is(err, errDown) {
-			return slowAsk // nothing rouses the patrol when a link returns
+			return nil, true
 		}
-		if err != nil || !gateway.Addr.IsValid() || p.cfg.Obstacle() != nil {
-			continue
+		if hasGateway := err == nil && gateway.Addr.IsValid(); hasGateway && p.cfg.Obstacle() == nil {
+			at := slices.IndexFunc(targets, func(t Target) bool { return t.Link == gateway.Link })
+			return &leader{group: g, view: v, target: targets[at], gateway: gateway}, false
 		}
-		target, tries := targets[slices.IndexFunc(targets, func(o Target) bool { return o.Link == gateway.Link })], 2
-		if p.missed {
-			tries = 1
-		}
-		p.missed = suspected || !p.answered(ctx, target, tries, v.Promise/15)
-		if p.missed && !g.View().Quiet() {
-			in, reached := Suspicion{target.Addr, p.reaches(ctx, &gateway, tries, answerWithin*2/3)}, false
-			p.debug("cannot ask the owner to test its gateway", p.call(ctx, v.Leader, PathSuspect, in, &reached))
-			if reached && !in.Connected {
-				p.checkReach(ctx, in.Addr, testTries, true)
-			}
-		}
-		return max(v.Promise, slowAsk) * time.Duration(len(known.Nodes)-1)
 	}
-	p.missed = false
-	if s.Active && p.cfg.Now()-p.started < patrolIdle {
-		return answerWithin // nothing rouses the patrol when a new process has read its addresses
+	return nil, false
+}
+
+// checkLeader probes a leader. If that is suspected or does not answer, both nodes ask the gateway, which
+// shows the node with the faulty port.
+func (p *patrol) checkLeader(ctx context.Context, l *leader, suspected bool) {
+	tries := 2
+	if p.missed {
+		tries = 1
 	}
-	return 0
+	p.missed = true
+	if !suspected {
+		p.missed = !p.answered(ctx, l.target, tries, l.view.Promise/15)
+	}
+	if !p.missed || l.group.View().Quiet() { // the loop handles a leader without heartbeats
+		return
+	}
+	answersThisNode := p.reaches(ctx, &l.gateway, tries, answerWithin*2/3)
+	var answersLeader bool
+	err := p.call(ctx, l.view.Leader, PathSuspect, Suspicion{Addr: l.target.Addr, Connected: answersThisNode}, &answersLeader)
+	p.debug("cannot ask the owner to test its gateway", err)
+	if answersLeader && !answersThisNode {
+		p.checkReach(ctx, l.target.Addr, testTries, true)
+	}
 }
 
 // answered is false if no other node answers a probe for an address. Proxy ARP and third machines do not count.

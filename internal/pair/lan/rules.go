@@ -178,7 +178,7 @@ func pause(in input) contest { return contest{pauseUntil: in.now + in.promise*3/
 func (in input) byProbesAlone() bool { return in.alone && in.peer.state == unknown }
 
 // yields returns why an owner must give up its lease from the LAN, or "". The names are those of the
-// table "Yield" in ../DESIGN.md.
+// table in ../DESIGN.md.
 func (c contest) yields(in input) string {
 	var (
 		unfit           = !in.fit && !in.answers

@@ -2,7 +2,7 @@ package lan
 
 import "time"
 
-// This file has the rules Take, The slow path and Rank of ../DESIGN.md. It is pure.
+// This file has the rule Take of ../DESIGN.md. It is pure.
 
 // peerIsFree reports whether the peer advertises that it has no lease.
 func (in input) peerIsFree() bool { return in.peer.state == idle || in.peer.state == ready }

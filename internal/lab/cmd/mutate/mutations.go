@@ -187,7 +187,7 @@ var mutations = []mutation{
 	},
 	{
 		"sim-P8", "a node whose peer is gone needs no gateway",
-		"internal/pair/lan/input.go", "noArbiter || excused || loss.deadTimer.gone", "noArbiter || excused && !excused",
+		"internal/pair/lan/carrier.go", "noArbiter || peerStops || bothMissGateway || c.peerGone", "noArbiter || (peerStops || bothMissGateway) && false",
 		inSimulation + "-vrrp -shrink=false -to 300", `unserved, .*`,
 	},
 	{
@@ -198,7 +198,7 @@ var mutations = []mutation{
 	},
 	{
 		"sim-moves", "a gateway counts as silent only if both nodes have found it so",
-		"internal/pair/lan/input.go", "it.status.Own.Preflight.Silent && it.status.Peer.Preflight.Silent", "true",
+		"internal/pair/lan/carrier.go", "c.notes.missesGateway && c.notes.peerMissesGateway", "true",
 		inSimulation + "-vrrp -shrink=false -to 20", `not as in the manual, .* moves if .*`,
 	},
 	{
