@@ -85,6 +85,7 @@ func TestFormerFindings(t *testing.T) {
 		"a burst makes room for a slow gateway":                   "no forwarding: n2 is killed; the gateway is slow; n2 is restarted; after 145ms n1 loses power",
 		"the poll leaves a slow gateway to the lease":             "one LAN: the gateway is slow; n1 receives nothing",
 		"a router that leaves unheard renews no lease":            "routers: the ports are isolated; after 1.07s n2 loses its carrier and address on the second link",
+		"an outage within a test does not end the polls":          "own cable: the gateway fails; the gateway returns; after 1.2s the gateway fails; after 3s the gateway returns; the gateway fails; n2 loses power",
 		"the gateway returns for both nodes":                      "two LANs: the gateway fails; n1 loses its carrier and address on the second link; after 163ms the gateway returns",
 		"nodes that boot find each other through the gateway":     "own cable: the ports are isolated; the rack loses power",
 		"the poll follows the gateway's address":                  "own cable: the gateway gets a new MAC address; the tie-breaker is set",

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -79,8 +80,9 @@ func (t *test) isPrompt(ctx context.Context, g *Gateway) bool {
 	})
 }
 
-// testGateway fails if the gateway is silent. slow means that it cannot sustain a lease.
-func (t *test) testGateway(ctx context.Context, g *Gateway) (slow bool, err error) {
+// testGateway fails if the gateway is silent. slow means that it cannot sustain a lease. before is the
+// status at the start of the test.
+func (t *test) testGateway(ctx context.Context, g *Gateway, before pair.Status) (slow bool, err error) {
 	prompt := !g.Addr.IsValid() || t.isPrompt(ctx, g)
 	if !prompt && !t.reaches(ctx, g, gatewayTries, testEvery) {
 		return false, t.unanswered(*g)
@@ -94,6 +96,8 @@ func (t *test) testGateway(ctx context.Context, g *Gateway) (slow bool, err erro
 	if failedMeanwhile := !prompt && !t.reaches(ctx, g, gatewayTries, testEvery); failedMeanwhile {
 		return false, t.unanswered(*g)
 	}
-	t.learn(func(k *knowledge) { k.prompt = prompt })
+	// Answers that an outage has cost say nothing of the gateway's speed. Another test follows the outage's end.
+	inOutage := before.Own.Preflight.Silent || before.Peer.Preflight.Silent
+	t.learn(func(k *knowledge) { k.prompt = prompt || k.prompt && inOutage })
 	return slow, nil
 }

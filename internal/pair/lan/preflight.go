@@ -163,7 +163,7 @@ func (w *Watcher) preflight(ctx context.Context, abandon context.CancelFunc, s p
 	defer t.wire.close()
 	var slow bool
 	if unreached == nil {
-		slow, unreached = t.testGateway(ctx, &gateway)
+		slow, unreached = t.testGateway(ctx, &gateway, s)
 	}
 	if ctx.Err() != nil {
 		return result, ctx.Err()
