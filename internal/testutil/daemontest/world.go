@@ -208,6 +208,13 @@ func (w *World) CheckOneOwner() {
 	w.must(err)
 }
 
+// Overlaps returns what CheckOneOwner would report.
+func (w *World) Overlaps() []netlab.Violation {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.overlap.Check(boottime.Now()).Violations
+}
+
 // ForgetOverlaps makes CheckOneOwner judge only the time from now on.
 func (w *World) ForgetOverlaps() {
 	w.mu.Lock()

@@ -90,11 +90,16 @@ func run(ctx context.Context, o options) error {
 		seeds = append(seeds, o.seed+i)
 	}
 	play := func(ctx context.Context, seed int) ([]byte, error) { return simulate(ctx, program, seed, o) }
+	needed := needs{}
+	if o.pair {
+		defer needed.print()
+	}
 	for seed, got := range inParallel(ctx, seeds, play) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if fmt.Printf("%s", got.out); got.err != nil {
+		fmt.Printf("%s", needed.take(got.out))
+		if got.err != nil {
 			failed = append(failed, seed)
 		} else if seed == o.seed {
 			if again, _ := play(ctx, seed); !bytes.Equal(got.out, again) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// needs has the sequences that would have failed without each exception of the judge.
+// needs has the sequences or faults that would have failed without each exception of the judge.
 type needs map[string][]string
 
 // take records the lines "needs EXCEPTION: SEQUENCE" of a batch, and returns its other lines.
@@ -24,6 +24,9 @@ func (n needs) take(out []byte) (rest []byte) {
 }
 
 func (n needs) print() {
+	if len(n) == 0 {
+		fmt.Println("no excuse was needed")
+	}
 	for _, name := range slices.Sorted(maps.Keys(n)) {
 		shortest := slices.MinFunc(n[name], func(a, b string) int { return len(a) - len(b) })
 		fmt.Printf("%5d needed %s, such as %q\n", len(n[name]), name, shortest)

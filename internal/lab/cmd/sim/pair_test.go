@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/pair"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
@@ -22,6 +23,21 @@ var settings = []string{"owner", "file:///register", "lan"}
 
 // losses are the faults that take a node away without warning.
 var losses = []string{"kill -9", "power loss", "power loss in a write", "stall", "partition", "mute", "deaf"}
+
+// The limits of tiebreak lan in docs/safety.md under which two nodes may answer. docs/dev/testing.md lists them.
+const splitLAN, loneNodeCutOff, staleReport = "split-lan", "lone-node-cut-off", "stale-gateway-report"
+
+// excuse forgets the overlaps so far. If there are any, it prints a line that the command counts.
+func (w *world) excuse(name string) {
+	var longest time.Duration
+	for _, v := range w.Overlaps() {
+		longest = max(longest, v.Duration())
+	}
+	if longest > 0 {
+		fmt.Printf("needs %s: seed %d, fault %d, two owners for %v\n", name, *seed, w.step, longest.Round(time.Millisecond))
+	}
+	w.ForgetOverlaps()
+}
 
 var storeFaults = []fault{
 	{"register slow", false, func(w *world, _ *node) func() {
@@ -200,18 +216,18 @@ func (w *world) split(n *node) {
 			w.fail("after a split: %v", err)
 		}
 	}
-	w.ForgetOverlaps()
+	w.excuse(splitLAN)
 }
 
-// A solitude finds the two owners that tiebreak lan admits: a node whose peer is gone keeps serving
+// loneNodes finds the two owners that tiebreak lan admits: a node whose peer is gone keeps serving
 // when it is cut off, and the peer may come back meanwhile.
-type solitude struct {
+type loneNodes struct {
 	// Each node counts as gone between these instants.
 	from, until [2]time.Time
 	cutOff      bool
 }
 
-func (s *solitude) began(node int, f fault) {
+func (s *loneNodes) began(node int, f fault) {
 	now, peer := time.Now(), 1-node
 	if slices.Contains([]string{"stall", "partition", "mute", "deaf"}, f.name) && now.After(s.from[peer]) && now.Before(s.until[peer]) {
 		s.cutOff = true
@@ -228,7 +244,7 @@ func (s *solitude) began(node int, f fault) {
 	s.until[node] = now.Add(time.Hour)
 }
 
-func (s *solitude) healed(slot int) {
+func (s *loneNodes) healed(slot int) {
 	if back := time.Now().Add(heartbeat); slot < 2 && back.Before(s.until[slot]) {
 		s.until[slot] = back
 	}
@@ -243,7 +259,8 @@ func (w *world) storm() {
 		slots = append(slots, storeFaults)
 	}
 	heals := make([]func(), len(slots))
-	var alone solitude
+	var alone loneNodes
+	var stale staleReports
 	onLAN := w.mode() == state.TiebreakLAN
 	toggle := func(i int) {
 		switch {
@@ -251,10 +268,14 @@ func (w *world) storm() {
 			heals[i]()
 			heals[i] = nil
 			alone.healed(i)
+			if i < 2 {
+				stale.healed(boottime.Now(), i)
+			}
 		case i < 2:
 			var f fault
 			f, heals[i] = w.begin(w.nodes[i], slots[i])
 			alone.began(i, f)
+			stale.began(boottime.Now(), i, f.name)
 		default:
 			_, heals[i] = w.begin(w.nodes[w.r.IntN(2)], slots[i])
 		}
@@ -271,9 +292,16 @@ func (w *world) storm() {
 			toggle(i)
 		}
 	}
-	if alone.cutOff && (onLAN || w.mode() == state.TiebreakLAN) {
+	onLAN = onLAN || w.mode() == state.TiebreakLAN
+	switch {
+	case onLAN && alone.cutOff:
 		time.Sleep(2 * heartbeat)
-		w.ForgetOverlaps()
+		w.excuse(loneNodeCutOff)
+	case onLAN && stale.end() != 0:
+		time.Sleep(stale.end() - boottime.Now())
+		if stale.explain(w.Overlaps()) {
+			w.excuse(staleReport)
+		}
 	}
 	if w.mode() == state.TiebreakRegister {
 		w.settle()
