@@ -22,7 +22,8 @@ func Beside(machine Host, id store.Identity, c *config.Config, members []state.N
 		if source, routed := machine.SourceTowards(m.Address); !routed || isVIP(source, vips) {
 			continue
 		}
-		if address, err := Address(machine, id, c, []string{m.Address}, vips); err == nil {
+		// Each machine may have the same address behind a NAT of its own, as under Vagrant.
+		if address, err := Address(machine, id, c, []string{m.Address}, vips); err == nil && address != m.Address {
 			found = append(found, address)
 		}
 	}

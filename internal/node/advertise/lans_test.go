@@ -36,19 +36,20 @@ func TestJoiningNodePrefersTheMembersLAN(t *testing.T) {
 		file    config.Raft
 		moves   bool
 	}{
-		"the founder uses the other LAN": {members: []state.NodeRecord{founder}, moves: true},
-		"the founder uses the same LAN":  {members: []state.NodeRecord{member("lb1", "10.98.0.11")}},
-		"the founder is behind a router": {members: []state.NodeRecord{member("lb1", "203.0.113.11")}},
-		"an older member names nobody":   {},
-		"a distant witness":              {members: []state.NodeRecord{founder, member("witness", "203.0.113.9")}, moves: true},
-		"a witness alone":                {members: []state.NodeRecord{member("witness", "192.0.2.9")}, moves: true},
-		"the replaced node":              {members: []state.NodeRecord{founder, member("lb2", "10.98.0.99")}, moves: true},
-		"the members use both LANs":      {members: []state.NodeRecord{founder, member("lb3", "10.98.0.13")}},
-		"only a virtual address there":   {members: []state.NodeRecord{member("lb1", "198.51.100.11")}},
-		"--advertise":                    {members: []state.NodeRecord{founder}, flag: management},
-		"advertise in the file":          {members: []state.NodeRecord{founder}, file: config.Raft{Advertise: management}},
-		"listen in the file":             {members: []state.NodeRecord{founder}, file: config.Raft{Listen: WithPort(management)}},
-		"peers in the file":              {members: []state.NodeRecord{founder}, file: config.Raft{Peers: []string{WithPort(management)}}},
+		"the founder uses the other LAN":   {members: []state.NodeRecord{founder}, moves: true},
+		"the founder uses the same LAN":    {members: []state.NodeRecord{member("lb1", "10.98.0.11")}},
+		"the founder is behind a router":   {members: []state.NodeRecord{member("lb1", "203.0.113.11")}},
+		"an older member names nobody":     {},
+		"the founder has the same address": {members: []state.NodeRecord{member("lb1", clients)}},
+		"a distant witness":                {members: []state.NodeRecord{founder, member("witness", "203.0.113.9")}, moves: true},
+		"a witness alone":                  {members: []state.NodeRecord{member("witness", "192.0.2.9")}, moves: true},
+		"the replaced node":                {members: []state.NodeRecord{founder, member("lb2", "10.98.0.99")}, moves: true},
+		"the members use both LANs":        {members: []state.NodeRecord{founder, member("lb3", "10.98.0.13")}},
+		"only a virtual address there":     {members: []state.NodeRecord{member("lb1", "198.51.100.11")}},
+		"--advertise":                      {members: []state.NodeRecord{founder}, flag: management},
+		"advertise in the file":            {members: []state.NodeRecord{founder}, file: config.Raft{Advertise: management}},
+		"listen in the file":               {members: []state.NodeRecord{founder}, file: config.Raft{Listen: WithPort(management)}},
+		"peers in the file":                {members: []state.NodeRecord{founder}, file: config.Raft{Peers: []string{WithPort(management)}}},
 	} {
 		want := ""
 		if c.moves {
