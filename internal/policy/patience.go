@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -57,6 +58,8 @@ type Patience struct {
 	inVain int
 	// absent has, by node ID, when a node was last absent while the owner's check URL failed.
 	absent map[string]time.Duration
+	// recheckEnds is the end of the wait after the first return during that failure, or 0.
+	recheckEnds time.Duration
 }
 
 // Took notes that this node has become the owner.
@@ -98,6 +101,7 @@ func (p *Patience) GaveUp(now time.Duration) int {
 //  2. If the owner fails again as it did the last time, before it has served, and the target has failed
 //     as the owner too, the move waits for a pause that doubles each time. Any other failure is left at once.
 //  3. If the owner's check URL failed while the target was absent, it runs again first. Its backend may be on that machine.
+//     That happens once for each failure, so a link that flaps cannot hold the move back for ever.
 func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node) Decision {
 	if failing := self.Failures.unexpected(); failing != p.failing {
 		p.failing, p.failingSince = failing, now
@@ -117,7 +121,10 @@ func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node
 	}
 	target := nodes[slices.IndexFunc(nodes, func(n Node) bool { return n.ID == d.To })]
 	if at, was := p.absent[target.ID]; was && d.Cause == cause.CheckFails {
-		return d.postponed(at+afterReturn-now, target.name()+" has only just returned, so the check runs again")
+		p.recheckEnds = cmp.Or(p.recheckEnds, at+afterReturn)
+		if now < p.recheckEnds {
+			return d.postponed(p.recheckEnds-now, target.name()+" has only just returned, so the check runs again")
+		}
 	}
 	failsByTakeover := p.relapsed(self) && !p.served(self) && self.mayFailByTakeover()
 	bothFail := d.motive == ranksLower && failsByTakeover && target.GaveUp > 0
@@ -132,7 +139,7 @@ func (p *Patience) Review(now time.Duration, d Decision, self Node, nodes []Node
 
 func (p *Patience) noteAbsent(now time.Duration, self Node, nodes []Node) {
 	if len(self.Failures.Names(URL)) == 0 {
-		p.absent = nil
+		p.absent, p.recheckEnds = nil, 0
 		return
 	}
 	if p.absent == nil {

@@ -170,6 +170,14 @@ func TestOnlyMovesAwayFromAFailureAreFast(t *testing.T) {
 			n.Connected = n.ID == "a" || !within(now, 30*sec, 40*sec)
 			n.failURL(n.ID == "a" && now >= 31*sec)
 		}, []time.Duration{39900*ms + afterReturn}},
+		{"the owner's link to its peer and its backends flaps", func(n *Node, now, _ time.Duration) {
+			n.Connected = n.ID == "a" || now < 30*sec || (now-30*sec)%(4*sec) >= 2*sec
+			n.failURL(n.ID == "a" && now >= 31*sec)
+		}, []time.Duration{36 * sec}},
+		{"each failure of the URL gets that time", func(n *Node, now, _ time.Duration) {
+			n.Connected = n.ID == "a" || !within(now, 10*sec, 20*sec) && !within(now, 30*sec, 40*sec)
+			n.failURL(n.ID == "a" && (within(now, 11*sec, 22*sec) || within(now, 31*sec, 42*sec)))
+		}, nil},
 		{"a URL that fails after that return is left at once", func(n *Node, now, _ time.Duration) {
 			n.Connected = n.ID == "a" || !within(now, 30*sec, 40*sec)
 			n.failURL(n.ID == "a" && now >= 41*sec)
