@@ -4,12 +4,12 @@ import (
 	"net"
 	"net/netip"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/sys/neighbor"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -83,6 +83,6 @@ func TestKnownOutageDoesNotMakeTheGatewaySlow(t *testing.T) {
 				t.Errorf("prompt is %t (%v), want %t", got, err, tt.want)
 			}
 		}
-		t.Run(name, func(t *testing.T) { synctest.Test(t, run) })
+		t.Run(name, func(t *testing.T) { testutil.Synctest(t, run) })
 	}
 }

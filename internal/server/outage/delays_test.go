@@ -2,13 +2,13 @@ package outage
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/policy/cause"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 func TestDelayLastsFromTheTakeoverToItsEnd(t *testing.T) {
@@ -54,7 +54,7 @@ func TestHookBesideACheckCountsOnlyIfItFailed(t *testing.T) {
 // Redis accepts connections before notify_master has promoted it.
 func TestHookBesideACheckOfAPortKeepsItsBound(t *testing.T) {
 	for url, want := range map[string]time.Duration{"http://127.0.0.1/": 0, "tcp://127.0.0.1:6379": 20 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
+		testutil.Synctest(t, func(t *testing.T) {
 			cluster := &state.State{Nodes: map[string]state.NodeRecord{"2": {ID: "2", Name: "lb2"}}}
 			r := recorder{Source: Source{Self: "2", Cluster: func() *state.State { return cluster }}, outages: new(Log), takeovers: make(map[string]takeover)}
 			group := Group{ID: state.DefaultGroup, Name: "default", State: cluster, Last: state.Move{To: "lb2", At: time.Now(), Reason: "drill"}}
