@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -182,7 +183,25 @@ func newWire(t testing.TB) *wire {
 		}
 		return nil
 	})
+	awaitLinks(t, w.node, w.probe)
 	return w
+}
+
+// awaitLinks waits until the veth devices of the namespaces send. The kernel starts a device's queue
+// some time after its carrier, and a neighbour request that is lost before that is repeated only after a second.
+func awaitLinks(t testing.TB, namespaces ...*netNS) {
+	t.Helper()
+	starting := func(l netlink.Link) bool { return l.Type() == "veth" && l.Attrs().OperState != netlink.OperUp }
+	for _, ns := range namespaces {
+		eventually(t, "the links to be up", func() bool {
+			var links []netlink.Link
+			in(t, ns, func() (err error) {
+				links, err = netlink.LinkList()
+				return err
+			})
+			return !slices.ContainsFunc(links, starting)
+		})
+	}
 }
 
 // addDevice makes an Ethernet device.

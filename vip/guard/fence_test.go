@@ -43,6 +43,7 @@ func newFenceLab(t *testing.T) *fenceLab {
 	}
 	l.sh(l.owner, fmt.Sprintf("ip a add %v/16 dev eth0; ip a add %v/64 dev eth0 preferred_lft 0", vip4, vip6))
 	l.forward(1)
+	awaitLinks(t, lan, l.node, l.owner, l.client, l.container)
 	in(t, l.node, func() error {
 		link, err := net.InterfaceByName("eth0")
 		if err == nil {
