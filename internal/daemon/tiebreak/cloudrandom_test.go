@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
@@ -24,7 +26,7 @@ func TestCloudPairSettlesAfterRandomFaults(t *testing.T) {
 	}
 	twoGroups := "raft {\n ownership separate\n}\n" + daemontest.File(100) + strings.NewReplacer("WEB", "API", "51", "52", ".100", ".101").Replace(daemontest.File(100))
 	var ran int
-	var excused []int
+	excused := map[excuse][]int{}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inCloud(t, []string{daemontest.File(100), twoGroups, removesFirst}[seed%3], func(p cloudPair) {
@@ -32,24 +34,37 @@ func TestCloudPairSettlesAfterRandomFaults(t *testing.T) {
 				ran++
 				for range 3 {
 					day := badDay{cloudPair: p, dice: dice}
-					if day.live(); day.excused {
-						excused = append(excused, seed)
+					day.live()
+					for _, e := range day.excuses {
+						excused[e] = append(excused[e], seed)
 					}
 				}
 			})
 		})
 	}
-	excused = slices.Compact(excused)
-	t.Logf("%d seeds, %d of them with the excuse %s: %v", ran, len(excused), holderDiedInSplit, excused)
-	if most := (seeds + seedsPerExcuse - 1) / seedsPerExcuse; len(excused) > most {
-		t.Errorf("at most %d seeds may need that excuse", most)
+	for _, e := range []excuse{holderDiedInSplit, failedTakeover} {
+		needing := slices.Compact(excused[e])
+		t.Logf("%d seeds, %d of them with the excuse %s: %v", ran, len(needing), e.name, needing)
+		if most := (seeds + e.oneIn - 1) / e.oneIn; len(needing) > most {
+			t.Errorf("at most %d seeds may need that excuse", most)
+		}
 	}
 }
 
-// holderDiedInSplit is the only excuse, and docs/known-issues.md states its limit: a survivor never takes an address back
-// from a silent peer. The survivor's status must advise a restart, and that restart must end the outage.
-// One in seedsPerExcuse seeds may need it.
-const holderDiedInSplit, seedsPerExcuse = "holder-died-in-split", 10
+// An excuse is a limit that the manual states. At most one in oneIn seeds may need it.
+type excuse struct {
+	name  string
+	oneIn int
+}
+
+var (
+	// A survivor never takes an address back from a silent peer (docs/known-issues.md). Its status must advise a restart,
+	// and that restart must end the outage.
+	holderDiedInSplit = excuse{"holder-died-in-split", 10}
+	// A node that could not announce the addresses is avoided for a while (docs/troubleshooting.md). Clients must be served
+	// meanwhile, and the status must be healthy after the first pause.
+	failedTakeover = excuse{"failed-takeover", 30}
+)
 
 // A badDay is one round of random faults.
 type badDay struct {
@@ -61,8 +76,8 @@ type badDay struct {
 	split       bool
 	lostInSplit []*daemontest.Machine
 	apiFails    bool
-	// excused is set if the round has needed holderDiedInSplit.
-	excused bool
+	// excuses are those that the round has needed.
+	excuses []excuse
 }
 
 func (d *badDay) live() {
@@ -82,8 +97,8 @@ func (d *badDay) live() {
 	}
 	time.Sleep(recovery)
 	if survivor := d.awaitsRestart(); survivor != nil {
-		d.excused = true
-		d.Say("excused as %s; restarting %v", holderDiedInSplit, survivor)
+		d.excuses = append(d.excuses, holderDiedInSplit)
+		d.Say("excused as %s; restarting %v", holderDiedInSplit.name, survivor)
 		survivor.Stop()
 		survivor.Start()
 		time.Sleep(recovery)
@@ -101,7 +116,17 @@ func (d *badDay) live() {
 	}
 	time.Sleep(time.Minute)
 	d.Await(0, d.agrees)
+	if slices.ContainsFunc(d.Machines, remembersFailedTakeover) {
+		d.excuses = append(d.excuses, failedTakeover)
+		d.Say("excused as %s", failedTakeover.name)
+		time.Sleep(policy.MinRetryPause - time.Minute)
+		d.Await(0, d.agrees)
+	}
 	d.AwaitHealthy(d.a, d.b)
+}
+
+func remembersFailedTakeover(m *daemontest.Machine) bool {
+	return slices.ContainsFunc(m.Status().Nodes, func(n api.Node) bool { return strings.Contains(n.MissingWhy, "not announced") })
 }
 
 func (d *badDay) rests(period time.Duration) {
