@@ -14,7 +14,7 @@ var (
 )
 
 // manualSteps measure every figure of the manual. The README's figures come first, so that an
-// interrupted run has them. -n is the number of trials of the default pair.
+// interrupted run has them. Each of those has -n trials.
 func (b *bench) manualSteps() (out []step, err error) {
 	find := func(names ...string) []trial.Fault {
 		faults, findErr := trial.Find(names...)
@@ -36,15 +36,21 @@ func (b *bench) manualSteps() (out []step, err error) {
 
 	all := []string{"power", "link", "kill", "freeze", "deaf", "term", "transfer"}
 	series(two, b.n, all[1:]...) // pairSteps has its power loss
-	series(three, b.n/2, all...)
-	series(sameDetection, b.n, "power", "link", "term")
-	series(sameDetection, b.n/10, "kill", "freeze", "deaf") // the outcome does not vary
-	series(b.raftvip(pairHeartbeats[0]), b.n/2, "power")
+	series(three, b.n, all...)
+	series(sameDetection, b.n, "power", "link", "kill", "term")
+	series(sameDetection, b.n/10, "freeze", "deaf") // the outcome does not vary
+	series(b.raftvip(pairHeartbeats[0]), b.n, "power")
+	for _, p := range b.builds(0)[1:] {
+		for _, tiebreak := range []string{"lan", ""} {
+			p.Tiebreak = tiebreak
+			out = append(out, b.gapSeries("manual", p, defaultHeartbeat, find("power", "kill", "term"), b.n))
+		}
+	}
 	pairs, pairErr := b.pairSteps()
 	out, err = append(out, pairs...), errors.Join(err, pairErr)
-	out = append(out, withTrials(b.n*3/2).reactionSteps()...)
-	out = append(out, withTrials(b.n*3/2).serviceSteps()...)
-	out = append(out, withTrials(b.n/2).pacemakerSteps()...)
+	out = append(out, b.reactionSteps()...)
+	out = append(out, b.serviceSteps()...)
+	out = append(out, withTrials(b.n/3).pacemakerSteps()...)
 	out = append(out, b.cloudSteps()...)
 
 	for _, tiebreak := range []string{"lan", ""} {
@@ -58,8 +64,8 @@ func (b *bench) manualSteps() (out []step, err error) {
 		out, lossy = append(out, b.costStep(sameDetection, 1)), append(lossy, sameDetection)
 	}
 
-	series(two, b.n/2, deathUnderLoss, deathUnderLoss+"-50")
-	series(three, b.n/2, deathUnderLoss, deathUnderLoss+"-50")
+	series(two, b.n/3, deathUnderLoss, deathUnderLoss+"-50")
+	series(three, b.n/3, deathUnderLoss, deathUnderLoss+"-50")
 	series(sameDetection, b.n/4, deathUnderLoss)
 	for _, f := range find("loss-50") {
 		for _, p := range lossy {

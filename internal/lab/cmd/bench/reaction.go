@@ -62,7 +62,6 @@ func (b *bench) pairColumns() (all []column) {
 }
 
 func (b *bench) reactionSteps() (out []step) {
-	half := (b.n + 1) / 2
 	for _, p := range b.builds(0) {
 		out = append(out, b.crashStep(cmp.Or(p.Older, servedPair), p.Binary, byRaftvip{}, b.n))
 	}
@@ -70,11 +69,11 @@ func (b *bench) reactionSteps() (out []step) {
 		out = append(out, b.crashStep(servedTheirs, b.binary, byKeepalived{sameDetection.Advert, processEvents}, b.n))
 	}
 	out = append(out,
-		b.crashStep(servedThree, b.binary, byRaftvip{three: true}, half),
-		b.crashStep(fmt.Sprintf("%s, a sync takes %d ms", servedPair, slowSync.Milliseconds()), b.binary, byRaftvip{sync: slowSync}, half))
+		b.crashStep(servedThree, b.binary, byRaftvip{three: true}, b.n),
+		b.crashStep(fmt.Sprintf("%s, a sync takes %d ms", servedPair, slowSync.Milliseconds()), b.binary, byRaftvip{sync: slowSync}, b.n))
 	for _, c := range b.pairColumns() {
 		if !older(c.Product) {
-			out = append(out, b.powerStep(c, half))
+			out = append(out, b.powerStep(c, b.n))
 		}
 	}
 	return out

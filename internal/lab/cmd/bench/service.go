@@ -84,7 +84,7 @@ func (b *bench) serviceSteps() []step {
 		{Event: "its machine shuts down", command: "systemctl --no-block poweroff", trials: few, lasts: 2 * time.Second, final: true},
 		{Event: "keeps running, and the standby shuts down", command: "systemctl --no-block poweroff", trials: few, lasts: 2 * time.Second, final: true, standby: true},
 	}
-	events = append(events, stuckEvents(max(1, b.n/4), len(b.adverts) > 0)...)
+	events = append(events, stuckEvents(b.n, len(b.adverts) > 0)...)
 	events = append(events, serviceResults{
 		{Event: "crashes every 2 s for a minute", command: loop, trials: 1},
 		{Event: paused, trials: 10, lasts: 3 * time.Second, pauses: true},

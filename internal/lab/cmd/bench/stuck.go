@@ -13,8 +13,9 @@ const (
 // slowClient is the interval of a client whose requests may hang, because each occupies a thread.
 const slowClient = 10 * time.Millisecond
 
-// stuckEvents last until the trial mends them.
+// stuckEvents last until the trial mends them. Those that the README quotes have all trials.
 func stuckEvents(trials int, withTheirs bool) serviceResults {
+	few := max(1, trials/4)
 	hang := func(e serviceEvent) *serviceEvent {
 		e.command, e.mend = "systemctl kill --signal STOP haproxy", "systemctl kill --signal CONT haproxy"
 		e.lasts, e.every = 4500*time.Millisecond, slowClient
@@ -29,7 +30,7 @@ func stuckEvents(trials int, withTheirs bool) serviceResults {
 	events := serviceResults{
 		hang(serviceEvent{Event: hung, trials: trials}),
 		hang(serviceEvent{by: byRaftvip{three: true}, Event: hung, trials: trials}),
-		reject(serviceEvent{Event: rejects + ", with --check", trials: trials, by: byRaftvip{checksURL: true}}),
+		reject(serviceEvent{Event: rejects + ", with --check", trials: few, by: byRaftvip{checksURL: true}}),
 	}
 	if !withTheirs {
 		return events
@@ -38,5 +39,5 @@ func stuckEvents(trials int, withTheirs bool) serviceResults {
 	return append(events,
 		hang(serviceEvent{by: pgrep, Event: hung + ", checked by pgrep", trials: 1}), // the outcome does not vary
 		hang(serviceEvent{by: curl, Event: hung + byCurl, trials: trials}),
-		reject(serviceEvent{by: curl, Event: rejects + byCurl, trials: trials}))
+		reject(serviceEvent{by: curl, Event: rejects + byCurl, trials: few}))
 }
