@@ -39,7 +39,9 @@ func TestSiteFailsOverAfterAChore(t *testing.T) {
 func runWeek(t *testing.T, kind *siteKind, cases []siteCase, tally *siteTally, controls ...manager) {
 	netlab.Require(t, netlab.Deploy)
 	binary(t)
-	t.Parallel()
+	if !kind.hasLargeTables { // loading them stalls the other labs for seconds
+		t.Parallel()
+	}
 	managers := append([]manager{byRaftvip}, controls...)
 	weeks := make([][]siteOutcome, len(managers))
 	var sites sync.WaitGroup
