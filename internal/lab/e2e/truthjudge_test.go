@@ -78,9 +78,10 @@ const (
 	passesEarly    blindSpot = "An application that passes its check before it serves"
 	secondLink     blindSpot = "A second link that stops forwarding"
 	unwitnessed    blindSpot = "The length of a gap in which the next owner's daemon did not run"
+	movePending    blindSpot = "Whether the previous holder still serves during a cloud's move"
 )
 
-var blindSpots = []blindSpot{untrackedFault, passesEarly, secondLink, unwitnessed}
+var blindSpots = []blindSpot{untrackedFault, passesEarly, secondLink, unwitnessed, movePending}
 
 type blindPeriod struct {
 	period
@@ -171,16 +172,28 @@ func namesAlone(reason string, ip netip.Addr) bool {
 
 // falseOutages finds "outage" after statusLag of full service. It takes two such verdicts in a row, because
 // one can fall into a move that is shorter than the time between two requests.
-func (a account) falseOutages(node string) []untruth {
+func (a account) falseOutages(node string) (all []untruth) {
 	gaps, said := a.gaps(), a.verdicts[node]
 	for i := 1; i < len(said); i++ {
 		around := period{said[i].from - statusLag, said[i].to + statusEvery}
 		elsewhere := slices.ContainsFunc(a.unwatched, func(ip netip.Addr) bool { return namesAlone(said[i].Reason, ip) })
 		if lasts := said[i-1].State == api.Outage && said[i].State == api.Outage; lasts && !elsewhere && !slices.ContainsFunc(gaps, around.meets) {
-			return []untruth{{text: fmt.Sprintf("an outage that no client saw: at %.1f s %s said %q", said[i].from.Seconds(), node, said[i].Health)}}
+			u := untruth{text: fmt.Sprintf("an outage that no client saw: at %.1f s %s said %q", said[i].from.Seconds(), node, said[i].Health)}
+			if !a.failsOnArrival(period{said[i].to, said[i].to + statusLag}) {
+				return append(all, u)
+			}
+			u.excuse = movePending
+			all = append(all, u)
 		}
 	}
-	return nil
+	return all
+}
+
+// failsOnArrival reports whether the client reaches another machine in a period, and is not served there.
+func (a account) failsOnArrival(p period) bool {
+	return slices.ContainsFunc(a.arrivals, func(seen arrival) bool {
+		return p.has(seen.at) && slices.ContainsFunc(a.gaps(), period{seen.at, seen.at + statusEvery}.meets)
+	})
 }
 
 // falseAlarms finds "degraded" for more than statusLag in a harmless step.
@@ -375,6 +388,9 @@ func TestJudgeOfStatusAndHistory(t *testing.T) {
 		{"status clears a moment early", ".xxxxxxxx..", "hhooooohhhh", nil, "<nil>", 3},
 		{"status clears far too early", ".xxxxxxxx..", "hhohhhhhhhh", nil, "green outage", 0},
 		{"status clears late", ".x.........", "hoooooooooh", nil, "no client saw", 0},
+		{"status foresees the result of a move", "....2x.", "ooooooh", move(1, api.Move{Delivery: 3}), "<nil>", 0},
+		{"status foresees too far", "........2x.", "ooooooooooh", move(1, api.Move{Delivery: 7}), "no client saw", 0},
+		{"status foresees wrongly", "....2..", "ooohhhh", move(1, api.Move{Delivery: 3}), "no client saw", 0},
 		{"a recorded move", "..2.", "hhhh", move(2, api.Move{}), "<nil>", 0},
 		{"two moves with one entry", ".2.2", "hhhh", move(2, api.Move{}), "missed move", 0},
 		{"a true gap", ".xxxx2", "hhhhhh", move(5, api.Move{Gap: 3}), "<nil>", 0},
