@@ -133,7 +133,7 @@ func (d *day) excusePromotion() error {
 		return fmt.Errorf("the standby was promoted: %w", err)
 	}
 	lead, timeout := owner.Sub(standby), time.Duration(st.Cluster.HeartbeatTimeout*float64(time.Second))
-	if !isEarlyStandby(lead, timeout) {
+	if !isEarlyStandby(lead, timeout, d.server.prefersFirst) {
 		return fmt.Errorf("the standby was promoted; it started %v before the owner, and the heartbeat timeout is %v", lead, timeout)
 	}
 	d.t.Logf("the standby started %v before the owner, and was promoted", lead)

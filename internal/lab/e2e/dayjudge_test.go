@@ -142,13 +142,19 @@ var differences = []difference{{
 
 // earlyStandby is the only excuse for a promotion at a restart of both daemons. docs/failover.md states that limit.
 // The clients' losses are judged all the same.
-const earlyStandby = "a standby that starts a heartbeat timeout before the owner stands in"
+const earlyStandby = "a standby that starts before the owner stands in"
 
 // longestLead bounds that excuse. Such a restart takes about that long, so a later owner is a fault.
 const longestLead = 3 * time.Second
 
 // isEarlyStandby reports whether the excuse covers a standby that has started by a lead before the owner.
-func isEarlyStandby(lead, timeout time.Duration) bool { return timeout <= lead && lead <= longestLead }
+// A standby with a lower priority needs a whole heartbeat timeout.
+func isEarlyStandby(lead, timeout time.Duration, ranksLower bool) bool {
+	if ranksLower && lead < timeout {
+		return false
+	}
+	return 0 < lead && lead <= longestLead
+}
 
 // A dayJudge compares the sites of one day.
 type dayJudge struct {
@@ -240,9 +246,12 @@ func TestEachDifferenceExcusesOnlyItsCost(t *testing.T) {
 
 func TestPromotionIsExcusedOnlyForAnEarlyStandby(t *testing.T) {
 	const ms = time.Millisecond
-	for lead, excused := range map[time.Duration]bool{-340 * ms: false, 299 * ms: false, 300 * ms: true, 3000 * ms: true, 3001 * ms: false} {
-		if isEarlyStandby(lead, 300*ms) != excused {
-			t.Errorf("a lead of %v: want excused %v", lead, excused)
+	for _, c := range []struct {
+		lead         time.Duration
+		lower, equal bool // whether a standby with such a priority is excused
+	}{{-340 * ms, false, false}, {0, false, false}, {299 * ms, false, true}, {300 * ms, true, true}, {3000 * ms, true, true}, {3001 * ms, false, false}} {
+		if isEarlyStandby(c.lead, 300*ms, true) != c.lower || isEarlyStandby(c.lead, 300*ms, false) != c.equal {
+			t.Errorf("want %+v", c)
 		}
 	}
 }
