@@ -39,7 +39,8 @@ func TestSiteFailsOverAfterAChore(t *testing.T) {
 func runWeek(t *testing.T, kind *siteKind, cases []siteCase, tally *siteTally, controls ...manager) {
 	netlab.Require(t, netlab.Deploy)
 	binary(t)
-	if !kind.hasLargeTables { // loading them stalls the other labs for seconds
+	stallsOtherLabs := kind.hasLargeTables // while a machine loads them
+	if !stallsOtherLabs {
 		t.Parallel()
 	}
 	managers := append([]manager{byRaftvip}, controls...)
@@ -55,6 +56,9 @@ func runWeek(t *testing.T, kind *siteKind, cases []siteCase, tally *siteTally, c
 				}
 			})
 		})
+		if stallsOtherLabs {
+			sites.Wait()
+		}
 	}
 	sites.Wait()
 	for n, c := range cases {

@@ -30,12 +30,17 @@ http {
 
 // startBusyServer is week.startServer for largeTablesSite.
 func (w *week) startBusyServer(m *netlab.Machine) {
-	must(w.t, m.Host.FillTables(w.ctx, netlab.LargeTables))
+	w.fillTables(m, netlab.LargeTables)
 	// Unlike Machine.UseProcessor, a drop-in for all services lasts through a boot.
 	must(w.t, m.WriteFile("/etc/systemd/system/service.d/lab.conf", fmt.Sprintf("[Service]\nCPUAffinity=%d\n", w.processorOf(m)), 0o644))
 	own := fmt.Sprint(m.Host.Addr4(netlab.Front), ":8080")
 	must(w.t, m.WriteFile(nginxServer.path, fmt.Sprintf(frontingNginx, own), 0o644))
 	w.startHAProxy(m, fmt.Sprintf(namingHAProxy, own, m.Name), "nginx")
+}
+
+// fillTables uses the machine's own processor, so that its peer does not stall.
+func (w *week) fillTables(m *netlab.Machine, tables netlab.Tables) {
+	must(w.t, m.Host.FillTables(w.ctx, tables, "taskset", "-c", fmt.Sprint(w.processorOf(m))))
 }
 
 // processorOf gives each machine a processor of its own, if there are enough.
@@ -56,7 +61,7 @@ func (w *week) boot(m *netlab.Machine) {
 	must(w.t, m.PowerOn(w.ctx, func() {
 		w.connect(m)
 		if w.kind.hasLargeTables {
-			must(w.t, m.Host.FillTables(w.ctx, netlab.Tables{Rules: netlab.LargeTables.Rules, Blocked: netlab.LargeTables.Blocked}))
+			w.fillTables(m, netlab.Tables{Rules: netlab.LargeTables.Rules, Blocked: netlab.LargeTables.Blocked})
 		}
 	}))
 }

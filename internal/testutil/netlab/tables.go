@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -28,14 +29,16 @@ var LargeTables = Tables{Rules: 20_000, Blocked: 130_000, Connections: 50_000}
 
 // FillTables gives the host such tables. The rules last until they are flushed. The connections belong to
 // no process of the host, and last until the lab is closed. It needs nft and iptables-nft-restore.
-func (h *Host) FillTables(ctx context.Context, t Tables) error {
+//
+// Loading large tables stalls a processor for a third of a second. A launcher, such as "taskset -c 1", can select it.
+func (h *Host) FillTables(ctx context.Context, t Tables, launcher ...string) error {
 	// The block list turns conntrack on. The NAT rules come last, because each new connection would pass them.
-	err := h.load(ctx, blockList(t.Blocked), "nft", "-f")
+	err := h.load(ctx, blockList(t.Blocked), launcher, "nft", "-f")
 	if err == nil {
 		err = h.holdConnections(t.Connections)
 	}
 	if err == nil && t.Rules > 0 {
-		err = h.load(ctx, serviceRules(t.Rules), "iptables-nft-restore", "--noflush")
+		err = h.load(ctx, serviceRules(t.Rules), launcher, "iptables-nft-restore", "--noflush")
 	}
 	if err != nil {
 		return fmt.Errorf("fill the tables of %s: %w", h.name, err)
@@ -44,12 +47,12 @@ func (h *Host) FillTables(ctx context.Context, t Tables) error {
 }
 
 // load runs a command whose last argument is a file with the text.
-func (h *Host) load(ctx context.Context, text []byte, command ...string) error {
+func (h *Host) load(ctx context.Context, text []byte, launcher []string, command ...string) error {
 	file := filepath.Join(h.lab.dir, h.name+"-tables")
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		return err
 	}
-	_, err := h.Exec(ctx, append(command, file)...)
+	_, err := h.Exec(ctx, slices.Concat(launcher, command, []string{file})...)
 	return errors.Join(err, os.Remove(file))
 }
 
