@@ -25,7 +25,12 @@ var settings = []string{"owner", "file:///register", "lan"}
 var losses = []string{"kill -9", "power loss", "power loss in a write", "stall", "partition", "mute", "deaf"}
 
 // The limits of tiebreak lan in docs/safety.md under which two nodes may answer. docs/dev/testing.md lists them.
-const splitLAN, loneNodeCutOff, staleReport = "split-lan", "lone-node-cut-off", "stale-gateway-report"
+const (
+	splitLAN         = "split-lan"
+	loneNodeCutOff   = "lone-node-cut-off"
+	staleReport      = "stale-gateway-report"
+	cutOffInTakeover = "cut-off-in-takeover"
+)
 
 // excuse forgets the overlaps so far. If there are any, it prints a line that the command counts.
 func (w *world) excuse(name string) {
@@ -261,6 +266,7 @@ func (w *world) storm() {
 	heals := make([]func(), len(slots))
 	var alone loneNodes
 	var stale staleReports
+	var taking takeoverCuts
 	onLAN := w.mode() == state.TiebreakLAN
 	toggle := func(i int) {
 		switch {
@@ -270,12 +276,14 @@ func (w *world) storm() {
 			alone.healed(i)
 			if i < 2 {
 				stale.healed(boottime.Now(), i)
+				taking.healed(i)
 			}
 		case i < 2:
 			var f fault
 			f, heals[i] = w.begin(w.nodes[i], slots[i])
 			alone.began(i, f)
 			stale.began(boottime.Now(), i, f.name)
+			taking.began(boottime.Now(), i, f.name)
 		default:
 			_, heals[i] = w.begin(w.nodes[w.r.IntN(2)], slots[i])
 		}
@@ -302,6 +310,9 @@ func (w *world) storm() {
 		if stale.explain(w.Overlaps()) {
 			w.excuse(staleReport)
 		}
+	}
+	if mayApply := onLAN && len(taking.at) > 0; mayApply && taking.explain(w.Overlaps()) {
+		w.excuse(cutOffInTakeover)
 	}
 	if w.mode() == state.TiebreakRegister {
 		w.settle()
