@@ -68,9 +68,10 @@ func (b *bench) serviceSteps() []step {
 		loop  = "for i in $(seq 30); do " + kill + "; sleep 2; done"
 		brief = 200 * time.Millisecond
 		// What dpkg runs when it replaces the package. Debian reloads HAProxy, which an image may forbid.
+		// The reload returns before the new worker exists.
 		upgrade = "rm -f /usr/sbin/policy-rc.d; was=$(pgrep -n haproxy); export DPKG_MAINTSCRIPT_PACKAGE=haproxy; " +
-			"DPKG_MAINTSCRIPT_NAME=prerm /var/lib/dpkg/info/haproxy.prerm upgrade 99 && DPKG_MAINTSCRIPT_NAME=postinst /var/lib/dpkg/info/haproxy.postinst configure 2.0 && sleep 0.1 && " +
-			`test "$was" != "$(pgrep -n haproxy)"`
+			"DPKG_MAINTSCRIPT_NAME=prerm /var/lib/dpkg/info/haproxy.prerm upgrade 99 && DPKG_MAINTSCRIPT_NAME=postinst /var/lib/dpkg/info/haproxy.postinst configure 2.0 && " +
+			`timeout 5 sh -c "while [ \$(pgrep -n haproxy) = $was ]; do sleep 0.1; done"`
 		upgraded = "its package is upgraded"
 		paused   = "its machine pauses ten times for 1.5 s"
 	)
