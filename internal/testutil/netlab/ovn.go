@@ -42,10 +42,13 @@ network inside 02:00:00:ff:00:01 %v/24
 network outside 02:00:00:ff:00:02 203.0.113.1/24
 ovn-nbctl --timeout=60 --wait=sb sync # ovn-controller 23.03 can die of an empty southbound database`
 
+// ovnGroup lets the nodes send anything. Protocol 112 leaves without a state, also if the receiver
+// drops it, because conntrack in user space can abort on such packets.
 const ovnGroup = `ovn-nbctl lsp-add inside vip -- lsp-set-addresses vip "02:00:00:ff:00:03 %[1]v" -- lsp-set-type vip virtual \
 	-- lsp-set-options vip virtual-ip=%[1]v virtual-parents=%[2]s
 ovn-nbctl pg-add lbs %[3]s
 ovn-nbctl acl-add lbs to-lport 1001 'outport == @lbs && ip' drop
+ovn-nbctl acl-add lbs from-lport 1003 'inport == @lbs && ip4 && ip.proto == 112' allow-stateless
 ovn-nbctl --wait=hv acl-add lbs from-lport 1002 'inport == @lbs && ip4' allow-related`
 
 // StartOVN starts the daemons, and reserves an address with a virtual port. The lab's Close ends them.
@@ -114,8 +117,7 @@ func (o *OVN) AdmitPort(ctx context.Context, protocol, port string) error {
 	return o.run(ctx, "ovn-nbctl --wait=hv acl-add lbs to-lport 1002 'outport == @lbs && %s.dst == %s' allow-related", protocol, port)
 }
 
-// AdmitProtocol passes an IP protocol between the nodes. It is stateless, because conntrack in user space can abort on such packets.
+// AdmitProtocol passes an IP protocol between the nodes, without a state.
 func (o *OVN) AdmitProtocol(ctx context.Context, number string) error {
-	return o.run(ctx, `ovn-nbctl --wait=hv acl-add lbs from-lport 1003 'inport == @lbs && ip.proto == %s' allow-stateless \
-		-- acl-add lbs to-lport 1003 'outport == @lbs && ip4.src == $lbs_ip4 && ip.proto == %[1]s' allow-stateless`, number)
+	return o.run(ctx, "ovn-nbctl --wait=hv acl-add lbs to-lport 1003 'outport == @lbs && ip4.src == $lbs_ip4 && ip.proto == %s' allow-stateless", number)
 }
