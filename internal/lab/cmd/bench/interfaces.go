@@ -20,6 +20,8 @@ import (
 const (
 	interfacesSection = "interfaces"
 	cpuPercent        = "CPU at rest, %"
+	// startWithin is long because Linux 6.18 needs 30 ms to attach the guard to each interface.
+	startWithin = 5 * time.Minute
 )
 
 // An interfaceFigure is one cell of the section's table.
@@ -183,7 +185,7 @@ func (n crowdedNode) removeGuard(ctx context.Context) error {
 
 // start returns when either raftvip node could take over, or when keepalived has the address again.
 func (n crowdedNode) start(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
 	if err := n.System.Start(n.host); err != nil {
 		return err
