@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
@@ -226,7 +227,7 @@ func (l *lab) address(link, prefix string) (netlink.Addr, bool) {
 	if err != nil {
 		return netlink.Addr{}, false
 	}
-	addrs, err := netlink.AddrList(nl, netlink.FAMILY_ALL)
+	addrs, err := nldump.Addresses(func() ([]netlink.Addr, error) { return netlink.AddrList(nl, netlink.FAMILY_ALL) })
 	l.must(err)
 	for _, a := range addrs {
 		if a.IPNet.String() == prefix {

@@ -11,6 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 )
 
 // crash lets go of everything that the kernel takes from a dead process, and of
@@ -29,7 +30,7 @@ func delVIPs(t *testing.T, ns *netNS) {
 		if err != nil {
 			return err
 		}
-		list, err := netlink.AddrList(l, netlink.FAMILY_ALL)
+		list, err := nldump.Addresses(func() ([]netlink.Addr, error) { return netlink.AddrList(l, netlink.FAMILY_ALL) })
 		if err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -196,7 +197,7 @@ func awaitLinks(t testing.TB, namespaces ...*netNS) {
 		eventually(t, "the links to be up", func() bool {
 			var links []netlink.Link
 			in(t, ns, func() (err error) {
-				links, err = netlink.LinkList()
+				links, err = nldump.Retry(netlink.LinkList)
 				return err
 			})
 			return !slices.ContainsFunc(links, starting)
@@ -331,7 +332,7 @@ func leftovers(t testing.TB, ns *netNS, pinDir string) string {
 	t.Helper()
 	var found []string
 	in(t, ns, func() error {
-		links, err := netlink.LinkList()
+		links, err := nldump.Retry(netlink.LinkList)
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 )
 
 // LosePower ends the machine at once. It sends no further frame, and keeps its files for PowerOn.
@@ -99,7 +101,7 @@ func (h *Host) renewStack() error {
 
 // deleteMacvlans frees the virtual MAC addresses of a namespace, which its orphaned connections keep for minutes.
 func deleteMacvlans(nl *netlink.Handle) error {
-	links, err := nl.LinkList()
+	links, err := nldump.Retry(nl.LinkList)
 	for _, l := range links {
 		if l.Type() == "macvlan" {
 			err = errors.Join(err, nl.LinkDel(l))

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"strings"
+
+	"github.com/raftvip/raftvip/internal/sys/nldump"
 )
 
 // A Stack is a kind of front interface for nodes, in place of a plain veth. A node has two
@@ -86,7 +88,7 @@ for i in $(seq 100); do ip link show eth0 | grep -q NO-CARRIER || exit 0; sleep 
 			return fmt.Errorf("make %s: %w", s.Name, err)
 		}
 	}
-	links, err := h.nl.LinkList()
+	links, err := nldump.Retry(h.nl.LinkList)
 	if err != nil {
 		return fmt.Errorf("list links of %s: %w", h.name, err)
 	}
