@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -55,6 +56,9 @@ func (w *world) hiddenRound(all []fault) {
 func (n *node) Write(lines []byte) (int, error) {
 	if n.logRead != nil {
 		<-n.logRead
+	}
+	if n.witness && bytes.Contains(lines, []byte(`msg="became leader"`)) {
+		n.w.witnessElected = true
 	}
 	return n.w.Write(lines)
 }

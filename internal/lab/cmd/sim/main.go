@@ -91,7 +91,7 @@ func run(ctx context.Context, o options) error {
 	}
 	play := func(ctx context.Context, seed int) ([]byte, error) { return simulate(ctx, program, seed, o) }
 	needed := needs{}
-	if o.pair {
+	if !o.group {
 		defer needed.print()
 	}
 	for seed, got := range inParallel(ctx, seeds, play) {

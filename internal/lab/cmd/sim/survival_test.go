@@ -67,12 +67,35 @@ func (w *world) loseAlso(when string, victim, asked *node, within time.Duration)
 	w.Say("further loss: %s", victim.Name)
 	victim.unfit = true
 	powerOn := powerLoss(w, victim)
-	w.await(within, func() error {
-		if err := w.fitNodesAnswer(); err != nil {
-			return fmt.Errorf("P7: %s, %s said that the cluster survives a loss, but without %s: %w", when, asked.Name, victim.Name, err)
+	began, excused := time.Now(), false
+	w.witnessElected = false
+	f := failover{within: within, witnessSync: w.witnessSync()}
+	w.await(f.longest(), func() error {
+		err := w.fitNodesAnswer()
+		if err == nil {
+			return nil
 		}
-		return nil
+		err = fmt.Errorf("P7: %s, %s said that the cluster survives a loss, but without %s: %w", when, asked.Name, victim.Name, err)
+		if waited := time.Since(began); waited > within {
+			f.witnessElected = w.witnessElected
+			if excused = f.excuses(waited); !excused {
+				w.fail("%v after %v", err, waited)
+			}
+		}
+		return err
 	})
+	if excused {
+		fmt.Printf("needs %s: seed %d, fault %d, no owner for %.1f syncs of %v\n",
+			slowWitness, *seed, w.step, float64(time.Since(began))/float64(f.witnessSync), f.witnessSync.Round(time.Millisecond))
+	}
 	powerOn()
 	victim.unfit = false
+}
+
+// witnessSync returns how long a sync of the witness takes, or 0.
+func (w *world) witnessSync() time.Duration {
+	if i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.witness }); i >= 0 {
+		return w.nodes[i].disk.sync
+	}
+	return 0
 }

@@ -66,6 +66,8 @@ type world struct {
 	step int
 	// losses counts the nodes that were killed to check P7.
 	losses int
+	// witnessElected says whether the witness has become a leader since the last such loss.
+	witnessElected bool
 	// connections is how many had been made when the nodes last settled.
 	connections int
 	trace       hash.Hash64
