@@ -30,8 +30,8 @@ func publish(file, root string) error {
 	if err := json.Unmarshal(data, &r); err != nil {
 		return fmt.Errorf("read %s: %w", file, err)
 	}
-	if !slices.ContainsFunc([]string{"reaction", tablesSection, "interfaces", "cloud"}, r.renews) {
-		return fmt.Errorf("%s is not from a run with -manual, and has none of the sections reaction, tables, interfaces and cloud", file)
+	if !slices.ContainsFunc([]string{"reaction", tablesSection, "interfaces", "cloud", pacemakerSection}, r.renews) {
+		return fmt.Errorf("%s is not from a run with -manual, and has none of the sections reaction, tables, interfaces, cloud and pacemaker", file)
 	}
 	for _, page := range publishedPages {
 		path := filepath.Join(root, page)
@@ -52,7 +52,7 @@ func publish(file, root string) error {
 
 func (r *report) isManual() bool { return slices.Contains(r.Flags, "-manual") }
 
-// renews reports whether the report has figures for a block. The blocks of four sections name their own run, so a
+// renews reports whether the report has figures for a block. The blocks of five sections name their own run, so a
 // short run can renew them alone.
 func (r *report) renews(block string) bool {
 	switch {
@@ -64,6 +64,8 @@ func (r *report) renews(block string) bool {
 		return len(r.Tables) > 0
 	case block == "cloud":
 		return len(r.Cloud) > 0
+	case block == pacemakerSection:
+		return r.Pacemaker != ""
 	}
 	return block == "interfaces" && len(r.Interfaces) > 0
 }
@@ -93,7 +95,7 @@ func (r *report) fill(page string) (_ string, err error) {
 	writers := map[string]func(io.Writer){
 		"headline": r.publishHeadline, "run": r.publishRun, "failover": r.publishFailover, "moves": r.publishMoves,
 		"service": r.Service.without(servedPacemaker).table().write, "loss": r.publishLoss, "idle": r.publishIdle, "groups": r.publishGroups,
-		"connections": r.Connections.writeTables, "cloud": r.withRun(r.Cloud.table().write), "pacemaker": r.publishPacemaker,
+		"connections": r.Connections.writeTables, "cloud": r.withRun(r.Cloud.table().write), pacemakerSection: r.withRun(r.publishPacemaker),
 		"reaction": r.withRun(r.Reaction.writeTables), "memory": r.Reaction.writeMemory, "interfaces": r.withRun(r.Interfaces.table().write),
 		tablesSection: r.withRun(r.Tables.writeTable),
 	}
