@@ -97,6 +97,11 @@ func TestShortFaultMatrixKeepsOneOwner(t *testing.T) {
 	}
 }
 
+// steadyTimeout is the heartbeat timeout of the tests that permit no gap. The tests beside them can
+// keep a daemon off the processors until a lease of 300 ms has expired. The control probe cannot see
+// that delay, because it has real-time priority. With that priority, the daemons would delay the probes.
+const steadyTimeout = time.Second
+
 // TestHeartbeatChangeKeepsExactlyOneOwner changes the heartbeat timeout up and down under the prober: two
 // nodes never answer, and somebody always does. A cluster with the slow guard has changed
 // it once by itself when it has settled.
@@ -105,7 +110,7 @@ func TestHeartbeatChangeKeepsExactlyOneOwner(t *testing.T) {
 		t.Run(guard, func(t *testing.T) {
 			path, pins := setup(t)
 			t.Parallel()
-			r := open(t, Raftvip{Binary: path, Guard: guard, PinDir: pins}, Setup{})
+			r := open(t, Raftvip{Binary: path, Guard: guard, PinDir: pins, Heartbeat: steadyTimeout}, Setup{})
 			faults, err := Find("retime")
 			if err != nil {
 				t.Fatal(err)
@@ -133,7 +138,7 @@ func TestMembershipChangesKeepOneOwner(t *testing.T) {
 		t.Run(guard, func(t *testing.T) {
 			path, pins := setup(t)
 			t.Parallel()
-			r := open(t, Raftvip{Binary: path, Guard: guard, PinDir: pins}, Setup{Spare: true})
+			r := open(t, Raftvip{Binary: path, Guard: guard, PinDir: pins, Heartbeat: steadyTimeout}, Setup{Spare: true})
 			faults, err := Find(names...)
 			if err != nil {
 				t.Fatal(err)
@@ -147,7 +152,7 @@ func TestMembershipChangesKeepOneOwner(t *testing.T) {
 				if !res.OK() {
 					t.Errorf("%s: %+v", f.Name, res)
 				}
-				if bound := 10*res.Detection + res.Stall; res.Gap > bound {
+				if bound := 3*res.Detection + res.Stall; res.Gap > bound {
 					t.Errorf("%s: nobody answered for %v, more than %v", f.Name, res.Gap, bound)
 				}
 			}
