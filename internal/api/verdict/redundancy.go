@@ -94,30 +94,6 @@ func voters(j *judge) {
 	}
 }
 
-// besideVRRP says who serves a single member's hybrid instances, and what VRRP shows of a successor. The result is the
-// first clause of a problem, or "".
-func (j *judge) besideVRRP() string {
-	some := func(holds func(api.VirtualRouter) bool) int {
-		return slices.IndexFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Mode == "hybrid" && holds(v) })
-	}
-	// A backup sends nothing. But a router with a higher priority would be the master, unless it has nopreempt.
-	silent := some(func(v api.VirtualRouter) bool {
-		return v.Up && v.LastMaster != nil && v.LastMaster.Priority > v.Priority
-	})
-	switch {
-	case slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Owner == "" }): // a worse problem says that
-	case some(func(v api.VirtualRouter) bool { return !v.Up && v.Master == nil }) >= 0:
-		return "this node is still a VRRP backup, and follows no master; "
-	case silent >= 0:
-		return fmt.Sprintf("%s, and the preferred VRRP router %s has fallen silent, so it may not take over; ", j.serving(), j.VRRP[silent].LastMaster.Address)
-	case some(func(v api.VirtualRouter) bool { return v.Up }) >= 0:
-		return j.serving() + ", and VRRP does not show whether a backup would take over; "
-	case some(func(v api.VirtualRouter) bool { return v.Entitled }) >= 0:
-		return fmt.Sprintf("%s, and %s would take over; ", j.serving(), j.Node.Name)
-	}
-	return ""
-}
-
 // standbys finds groups that no other node could serve.
 func standbys(j *judge) {
 	for _, g := range j.Groups {

@@ -2,29 +2,13 @@ package verdict
 
 import (
 	"cmp"
-	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/check"
-	"github.com/raftvip/raftvip/internal/display"
 )
 
 // The rules in this file ask whether clients are served now.
-
-const (
-	// conflictFresh is how long another machine's use of an owned address is an outage. It is shown
-	// for longer.
-	conflictFresh = 30 * time.Second
-	// overlapFresh replaces it between two members that are in contact, and so agree on the owner. A node reports
-	// further claims only every 5 s.
-	overlapFresh = 7 * time.Second
-	// mismatchFresh is how long a mismatch in another router's advertisements is shown. At all but
-	// the longest VRRP intervals, a lasting mismatch recurs within that time.
-	mismatchFresh = time.Minute
-)
 
 func ownership(j *judge) {
 	leaderless := j.Cluster.Leader == "" && !j.Standalone && !slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.StandIn })
@@ -80,14 +64,6 @@ func (j *judge) unowned(leaderless bool) (groups []api.Group, names [][]string) 
 	return groups, names
 }
 
-// keepalivedMayServe reports whether the other machine of a half-done migration may serve all addresses unheard.
-func (j *judge) keepalivedMayServe(all []api.Address) bool {
-	wouldHear := func(a api.Address) bool {
-		return !slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Instance == a.Instance && v.Deaf })
-	}
-	return j.Cluster.Voters == 1 && j.Config.Migrating && !slices.ContainsFunc(all, wouldHear)
-}
-
 // noneEligible reports whether the members' reports rule out any owner. A follower that has not
 // asked the leader learns of an outage this way.
 func (j *judge) noneEligible(g api.Group) bool {
@@ -125,35 +101,6 @@ func addressFaults(j *judge) {
 	}
 }
 
-func conflicts(j *judge) {
-	for _, n := range j.Nodes {
-		for _, c := range n.Claims {
-			j.locate(j.addClaim(n, c), c.Address, c.Link)
-		}
-		for _, c := range n.AddressClaims {
-			j.locate(j.Add(duplicateNodeIP, n.Name, "%s", c.Seen), c.Address, c.Link)
-		}
-	}
-}
-
-// addClaim judges a claim that a node has heard as the owner.
-func (j *judge) addClaim(n api.Node, c api.Claim) *api.Problem {
-	// A machine that was paused may have a clock that lags.
-	age := j.now.Sub(c.Last) + seconds(n.ClockOffset-j.member(j.Node.Name).ClockOffset)
-	inContact := n.Alive && j.member(c.Member).Alive
-	switch {
-	case c.Member == "" && age < conflictFresh:
-		return j.Add(addressConflict, n.Name, "%s; %s owns and defends the address", c.Seen, n.Name)
-	case c.Member == "":
-		return j.Add(pastConflict, n.Name, "%s; %s owns and defends the address", c.Seen, n.Name)
-	case age >= conflictFresh, inContact && age >= overlapFresh:
-		return j.Add(pastOverlap, n.Name, "%s and %s both answered for %s, last at %s", n.Name, c.Member, c.Address, display.UTC(c.Last))
-	}
-	p := j.Add(twoOwners, n.Name, "TWO NODES CLAIM %s: %s owns it, and %s", c.Address, n.Name, c.Seen)
-	p.Fix = "if this lasts, stop raftvip on " + c.Member + ", and check its interfaces"
-	return p
-}
-
 // serviceFailover finds a pair whose nodes hear each other only on the LAN, where they cannot compare their services.
 func serviceFailover(j *judge) {
 	t := j.Tiebreak
@@ -183,40 +130,6 @@ func announcers(j *judge) {
 	}
 }
 
-// routers judges the instances that speak VRRP. Only those with "vrrp only" list addresses.
-func routers(j *judge) {
-	here := j.Node.Name
-	for _, v := range j.VRRP {
-		fault := vrrpFault
-		if v.Mode == "only" {
-			fault = vrrpOnlyFault
-			j.Add(vrrpOnly, here, "vrrp %s: %s", v.Instance, v.Guarantee)
-		}
-		missing := slices.DeleteFunc(slices.Clone(v.Addresses), func(a api.Address) bool { return a.State == "present" })
-		switch {
-		case v.Up && len(missing) > 0:
-			j.Add(vrrpAddressDown, here, "%s is the VRRP master, but does not serve %s", here, named(missing))
-		case v.State == "fault" && !awaitsRole(v):
-			j.Add(fault, here, "%s is in fault on %s: %s", v.Instance, here, v.Why)
-		case v.State != "fault" && !v.Up && v.Master == nil && len(v.Addresses) > 0:
-			j.Add(noVRRPMaster, here, "this node has not heard a VRRP master of %s", named(v.Addresses))
-		case v.Mode == "only" && v.Check != nil:
-			for _, name := range failing(*v.Check) {
-				j.Add(checkFails, here, "%s fails on the VRRP %s %s", name, v.State, here)
-			}
-		}
-		for _, p := range v.Problems {
-			from := p.From.String()
-			if p.Node != "" {
-				from += " (node " + p.Node + ")"
-			}
-			if p.Age <= mismatchFresh.Seconds() {
-				j.Add(vrrpMismatch, here, "vrrp %s: %s %s", v.Instance, from, p.Text)
-			}
-		}
-	}
-}
-
 // ownerChecks finds failing checks on an owner. With a weight they move nothing if the other nodes
 // are no better, although the service may be dead.
 func ownerChecks(j *judge) {
@@ -226,55 +139,4 @@ func ownerChecks(j *judge) {
 			p.Groups, p.Fix = []string{g.Name}, j.separateFix(g)
 		}
 	}
-}
-
-// groups names the groups that match.
-func (j *judge) groups(match func(api.Group) bool) (names []string) {
-	for _, g := range j.Groups {
-		if match(g) {
-			names = append(names, g.Name)
-		}
-	}
-	return names
-}
-
-// locate makes an address, its group and an interface the subject of a problem.
-func (j *judge) locate(p *api.Problem, ip netip.Addr, link string) {
-	p.Address, p.Interface = ip, link
-	p.Groups = j.groups(func(g api.Group) bool {
-		return slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return a.Prefix.Addr() == ip })
-	})
-}
-
-// failingIn names the checks of a group's instances that fail on a node, and should not.
-func (j *judge) failingIn(g api.Group, node string) (names []string) {
-	for _, in := range j.member(node).Checks {
-		if includes(g, in.Name) {
-			names = append(names, failing(in)...)
-		}
-	}
-	return names
-}
-
-func failing(in check.InstanceReport) (names []string) {
-	for _, t := range in.Terms {
-		if t.Broken() {
-			names = append(names, t.Kind+" "+t.Name)
-		}
-	}
-	return names
-}
-
-// includes reports whether an instance or sync group is part of an ownership group. A group
-// without addresses does not name its instances, and is taken to include all.
-func includes(g api.Group, name string) bool {
-	return g.Name == name || len(g.Addresses) == 0 || slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return a.Instance == name })
-}
-
-// member returns the named node, or the zero Node.
-func (j *judge) member(name string) api.Node {
-	if i := slices.IndexFunc(j.Nodes, func(n api.Node) bool { return n.Name == name }); i >= 0 {
-		return j.Nodes[i]
-	}
-	return api.Node{}
 }

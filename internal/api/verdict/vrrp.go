@@ -1,0 +1,81 @@
+package verdict
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+// The rules in this file judge the instances that speak VRRP.
+
+// mismatchFresh is how long a mismatch in another router's advertisements is shown. At all but
+// the longest VRRP intervals, a lasting mismatch recurs within that time.
+const mismatchFresh = time.Minute
+
+// routers judges the instances that speak VRRP. Only those with "vrrp only" list addresses.
+func routers(j *judge) {
+	here := j.Node.Name
+	for _, v := range j.VRRP {
+		fault := vrrpFault
+		if v.Mode == "only" {
+			fault = vrrpOnlyFault
+			j.Add(vrrpOnly, here, "vrrp %s: %s", v.Instance, v.Guarantee)
+		}
+		missing := slices.DeleteFunc(slices.Clone(v.Addresses), func(a api.Address) bool { return a.State == "present" })
+		switch {
+		case v.Up && len(missing) > 0:
+			j.Add(vrrpAddressDown, here, "%s is the VRRP master, but does not serve %s", here, named(missing))
+		case v.State == "fault" && !awaitsRole(v):
+			j.Add(fault, here, "%s is in fault on %s: %s", v.Instance, here, v.Why)
+		case v.State != "fault" && !v.Up && v.Master == nil && len(v.Addresses) > 0:
+			j.Add(noVRRPMaster, here, "this node has not heard a VRRP master of %s", named(v.Addresses))
+		case v.Mode == "only" && v.Check != nil:
+			for _, name := range failing(*v.Check) {
+				j.Add(checkFails, here, "%s fails on the VRRP %s %s", name, v.State, here)
+			}
+		}
+		for _, p := range v.Problems {
+			from := p.From.String()
+			if p.Node != "" {
+				from += " (node " + p.Node + ")"
+			}
+			if p.Age <= mismatchFresh.Seconds() {
+				j.Add(vrrpMismatch, here, "vrrp %s: %s %s", v.Instance, from, p.Text)
+			}
+		}
+	}
+}
+
+// keepalivedMayServe reports whether the other machine of a half-done migration may serve all addresses unheard.
+func (j *judge) keepalivedMayServe(all []api.Address) bool {
+	wouldHear := func(a api.Address) bool {
+		return !slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Instance == a.Instance && v.Deaf })
+	}
+	return j.Cluster.Voters == 1 && j.Config.Migrating && !slices.ContainsFunc(all, wouldHear)
+}
+
+// besideVRRP says who serves a single member's hybrid instances, and what VRRP shows of a successor. The result is the
+// first clause of a problem, or "".
+func (j *judge) besideVRRP() string {
+	some := func(holds func(api.VirtualRouter) bool) int {
+		return slices.IndexFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Mode == "hybrid" && holds(v) })
+	}
+	// A backup sends nothing. But a router with a higher priority would be the master, unless it has nopreempt.
+	silent := some(func(v api.VirtualRouter) bool {
+		return v.Up && v.LastMaster != nil && v.LastMaster.Priority > v.Priority
+	})
+	switch {
+	case slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Owner == "" }): // a worse problem says that
+	case some(func(v api.VirtualRouter) bool { return !v.Up && v.Master == nil }) >= 0:
+		return "this node is still a VRRP backup, and follows no master; "
+	case silent >= 0:
+		return fmt.Sprintf("%s, and the preferred VRRP router %s has fallen silent, so it may not take over; ", j.serving(), j.VRRP[silent].LastMaster.Address)
+	case some(func(v api.VirtualRouter) bool { return v.Up }) >= 0:
+		return j.serving() + ", and VRRP does not show whether a backup would take over; "
+	case some(func(v api.VirtualRouter) bool { return v.Entitled }) >= 0:
+		return fmt.Sprintf("%s, and %s would take over; ", j.serving(), j.Node.Name)
+	}
+	return ""
+}
