@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
+	"time"
+
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/policy/cause"
-	"slices"
-	"strings"
-	"time"
 )
 
 // This file records the moves between the cluster and the VRRP routers outside it.
@@ -21,27 +22,55 @@ func IsVRRP(m state.Move) bool { return m.Loss && cause.Of(m.Reason) == cause.VR
 // maxMasters is the longest name that the history keeps whole.
 const maxMasters = 64
 
+// A mastership says which router serves an instance.
+type mastership struct {
+	master, instance string
+	priority         int
+	// replaced is the router that has left the instance to this node, or nil. gap is its longest possible silence.
+	replaced *api.VRRPMaster
+	gap      time.Duration
+}
+
+// mastershipOf reads a virtual router of the leader self. It reports false while a move is under way.
+func mastershipOf(v api.VirtualRouter, self string) (_ mastership, settled bool) {
+	if v.Up {
+		m := mastership{master: self, instance: v.Instance, priority: v.Priority}
+		if last := v.LastMaster; last != nil && last.Priority >= v.Priority {
+			m.replaced, m.gap = last, v.MasterDown
+		}
+		return m, true
+	}
+	other := v.Master
+	if v.Preempting {
+		other = v.LastMaster
+	}
+	if other == nil || other.Node != "" {
+		return mastership{}, false
+	}
+	return mastership{master: other.Address.String(), instance: v.Instance, priority: other.Priority}, true
+}
+
+func (m mastership) String() string {
+	text := fmt.Sprintf("%s is the master of %s with priority %d", m.master, m.instance, m.priority)
+	if m.replaced != nil {
+		return fmt.Sprintf("%s has resigned or fallen silent; %s", m.replaced.Address, text)
+	}
+	return text
+}
+
 // vrrpMove returns the entry that a group's history lacks, as its leader self sees the virtual routers.
 // It reports false if there is none.
 func vrrpMove(s *state.State, group, self string, routers []api.VirtualRouter) (state.Move, bool) {
 	var masters, clauses []string
 	var gap time.Duration
 	for _, v := range routers {
-		if v.Preempting {
-			v.Master = v.LastMaster
-		}
-		master, clause := self, fmt.Sprintf("%s is the master of %s with priority %d", self, v.Instance, v.Priority)
-		switch last := v.LastMaster; {
-		case !v.Up && (v.Master == nil || v.Master.Node != ""): // a move is under way
+		m, settled := mastershipOf(v, self)
+		if !settled {
 			return state.Move{}, false
-		case !v.Up:
-			master = v.Master.Address.String()
-			clause = fmt.Sprintf("%s is the master of %s with priority %d", master, v.Instance, v.Master.Priority)
-		case last != nil && last.Priority >= v.Priority:
-			clause, gap = fmt.Sprintf("%s has resigned or fallen silent; %s", last.Address, clause), v.MasterDown
 		}
-		if !slices.Contains(masters, master) {
-			masters, clauses = append(masters, master), append(clauses, clause)
+		gap = cmp.Or(m.gap, gap)
+		if !slices.Contains(masters, m.master) {
+			masters, clauses = append(masters, m.master), append(clauses, m.String())
 		}
 	}
 	from, to := lastMasters(s, group), display.Truncate(strings.Join(masters, ","), maxMasters)
