@@ -45,6 +45,7 @@ func (c *Cluster) NewNode(h *netlab.Host, name string) *Node {
 	return &Node{
 		Host: h, Name: name, Dir: dir,
 		DataDir: filepath.Join(dir, "data"), Socket: filepath.Join(dir, "sock"), binary: c.binary,
+		noConfig: hideHostConfig(dir + ".empty.conf"),
 	}
 }
 

@@ -39,6 +39,8 @@ type Node struct {
 
 	binary string
 	proc   *netlab.Proc
+	// noConfig are the flags of a node without Config.
+	noConfig []string
 }
 
 // noEnv keeps what the caller has set for a raftvip of the machine from ours. It also hides the machine's cloud.
@@ -48,9 +50,12 @@ func (n *Node) args(args ...string) []string {
 	out := append([]string{n.binary}, args...)
 	out = append(out, "--data-dir", n.DataDir, "--socket", n.Socket)
 	if n.Config != "" {
-		out = append(out, "--config", n.Config, "--config-id", n.Name)
+		return append(out, "--config", n.Config, "--config-id", n.Name)
 	}
-	return out
+	if slices.Contains(args, "--config") {
+		return out
+	}
+	return append(out, n.noConfig...)
 }
 
 // Start starts the daemon.
@@ -165,7 +170,7 @@ func (n *Node) GiveTo(user uint32) error {
 
 // RunLong runs a command that has to succeed, and may take minutes.
 func (n *Node) RunLong(ctx context.Context, args ...string) error {
-	_, err := n.Host.Exec(ctx, n.args(args...)...)
+	_, err := n.Host.Exec(ctx, slices.Concat([]string{"env"}, noEnv, n.args(args...))...)
 	return err
 }
 
