@@ -63,8 +63,10 @@ func (l *Lab) build(ctx context.Context, o Options) error {
 	if l.observer, err = add("observer", observerTag, maxProbers*probeTags, l.nets[:1]); err != nil {
 		return err
 	}
-	if l.faults, err = newFaults(l); err != nil {
-		return err
+	if !l.minimal {
+		if l.faults, err = newFaults(l); err != nil {
+			return err
+		}
 	}
 	return l.awaitLinks(ctx)
 }
@@ -146,6 +148,9 @@ func (l *Lab) plug(h *Host, n labNet, addrs int) error {
 	for i := range addrs {
 		for _, p := range []*netlink.Addr{ipNet(nth(n.v4, h.num+i), n.v4.Bits()), ipNet(nth(n.v6, h.num+i), n.v6.Bits())} {
 			if p.IP.To4() == nil {
+				if l.minimal {
+					continue
+				}
 				p.Flags = unix.IFA_F_NODAD
 			}
 			if err := h.nl.AddrAdd(hl, p); err != nil {

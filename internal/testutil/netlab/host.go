@@ -43,6 +43,9 @@ func (l *Lab) newHost(name string, num int) (*Host, error) {
 			return fmt.Errorf("make namespace: %w", err)
 		}
 		h.ns = ns
+		if l.minimal {
+			return nil // all settings are for IPv6
+		}
 		s := hostSysctls
 		if name == "switch" {
 			s = switchSysctls

@@ -47,6 +47,10 @@ type Options struct {
 	// switch without a querier should have it.
 	MulticastSnooping bool
 
+	// Minimal makes a lab for any kernel and any user namespace. It has no IPv6 addresses, sweeps
+	// no leftovers, and must not be asked for network faults, which need nftables' bridge family.
+	Minimal bool
+
 	// Dir receives the output of the lab's programs. By default a temporary
 	// directory, which Close removes unless KeepDir is set.
 	Dir     string
@@ -72,6 +76,7 @@ type Lab struct {
 	prefix   string
 	dir      string
 	ownDir   bool
+	minimal  bool
 	nets     []labNet
 	sw       *Host // the switch: bridges and ports, no addresses
 	nodes    []*Host
@@ -107,10 +112,12 @@ func New(ctx context.Context, o Options) (*Lab, error) {
 	if err := o.defaults(); err != nil {
 		return nil, err
 	}
-	if err := Sweep(); err != nil {
-		return nil, fmt.Errorf("netlab: sweep leftovers: %w", err)
+	if !o.Minimal {
+		if err := Sweep(); err != nil {
+			return nil, fmt.Errorf("netlab: sweep leftovers: %w", err)
+		}
 	}
-	l := &Lab{prefix: fmt.Sprintf("%s%d-%d-", namePrefix, os.Getpid(), labSeq.Add(1)), dir: o.Dir}
+	l := &Lab{prefix: fmt.Sprintf("%s%d-%d-", namePrefix, os.Getpid(), labSeq.Add(1)), dir: o.Dir, minimal: o.Minimal}
 	if l.dir == "" {
 		dir, err := os.MkdirTemp("", l.prefix)
 		if err != nil {

@@ -2,40 +2,29 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"syscall"
 
 	"github.com/raftvip/raftvip/internal/lab/e2e"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// envKeeper marks the process that a demonstration with KEEP=1 leaves behind. A
-// lab ends with the process that made it, so it is made by one that can stay when
-// the terminal, make and go run have gone.
-const envKeeper = "RAFTVIP_DEMO_KEEPER"
+// keeping reports whether the cluster stays after the show. The show's process then outlives make and the terminal.
+func keeping() bool { return os.Getenv("KEEP") != "" && os.Getenv("KEEP") != "0" }
 
-// keeperPipe is the keeper's end of the pipe on which it says that the show is over.
+// keeperPipe is the show's end of the pipe on which it says that the cluster stays.
 const keeperPipe = 3
 
-// runKeeper has a process of its own do the demonstration, and returns when the
-// show is over and the cluster stays.
-func runKeeper(ctx context.Context) int {
-	self, err := os.Executable()
-	if err != nil {
-		return failed(err, "")
-	}
+// runShow starts the show's process, and returns when that has ended or keeps the cluster.
+func runShow(ctx context.Context, program *os.File) int {
 	over, theirs, err := os.Pipe()
 	if err != nil {
 		return failed(err, "")
 	}
-	cmd := exec.Command(self)
-	cmd.Env = append(os.Environ(), envKeeper+"=1")
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd := isolated(asShow)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = program, os.Stdout, os.Stderr
 	cmd.ExtraFiles = []*os.File{theirs}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return failed(err, "")
 	}
@@ -45,18 +34,17 @@ func runKeeper(ctx context.Context) int {
 	if n, _ := over.Read(make([]byte, 1)); n > 0 {
 		return 0
 	}
-	err = cmd.Wait()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
+	if err := cmd.Wait(); err != nil && cmd.ProcessState.ExitCode() < 0 { // otherwise the show has said why
 		return failed(err, "")
 	}
-	return max(cmd.ProcessState.ExitCode(), 1)
+	return cmd.ProcessState.ExitCode()
 }
 
 // keep says how to look around, lets the terminal go and stays until it is told to
 // end.
 func keep(ctx context.Context, c *e2e.Cluster) {
-	say("\nThe cluster is up. Look around:\n")
+	say("\nThe cluster is up. Open a shell in its mount namespace:\n\n   sudo nsenter --mount --target %d", os.Getpid())
+	say("\nLook around there:\n")
 	for _, n := range c.Nodes {
 		say("   %s", n.CommandLine("status"))
 	}
@@ -65,7 +53,7 @@ func keep(ctx context.Context, c *e2e.Cluster) {
 	for _, n := range c.Nodes {
 		say("   kill -9 %-8d ip netns exec %s ip link set %v down", n.Daemon().Pid(), n.Host.Namespace(), netlab.Front)
 	}
-	say("\nRemove it all:\n\n   kill %d", os.Getpid())
+	say("\nRemove it all:\n\n   kill %d; exit", os.Getpid())
 	if null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0); err == nil {
 		_ = syscall.Dup3(int(null.Fd()), 1, 0)
 		_ = syscall.Dup3(int(null.Fd()), 2, 0)

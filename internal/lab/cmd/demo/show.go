@@ -61,6 +61,11 @@ func (s *show) found(ctx context.Context) error {
 		return err
 	}
 	say("   %s owns %v: %v answers for it.", owner.Name, s.vip, owner.Host.MAC(netlab.Front))
+	st, err := owner.Status(ctx)
+	if err != nil {
+		return err
+	}
+	say("   Its kernel guard is %s.", st.Guard.Kind)
 	s.client, err = s.Lab.Client(0).StartClient(netlab.ClientOptions{VIP: s.vip})
 	if err != nil {
 		return err
