@@ -42,4 +42,7 @@ jobs:
         with: {go-version-file: go.mod}
       - uses: mamba-org/setup-micromamba@v2
         if: matrix.stage != 'simulations'
+      # The demo also runs without root, and Ubuntu's kernel refuses that by default.
+      - run: echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+        if: matrix.stage == 'network'
       - run: .ci/run ${{ matrix.stage }}
