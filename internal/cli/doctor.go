@@ -76,7 +76,9 @@ func examine(ctx context.Context, talk io.Writer, g *globals, members []string) 
 		if alone = st.Cluster.ID == "" || len(members) > 0; alone {
 			return nil
 		}
-		return g.client().Call(ctx, api.PathDoctor, struct{}{}, &r)
+		client := g.client()
+		client.Progress = func(step string) { fmt.Fprintln(talk, step, "...") }
+		return client.Call(ctx, api.PathDoctor, struct{}{}, &r)
 	})
 	finding := doctor.Finding{Check: doctor.CheckDaemon, Result: doctor.Warn}
 	switch {

@@ -2,8 +2,6 @@ package server
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
@@ -60,7 +58,7 @@ func (srv *Server) doctorRoutes(node, control *http.ServeMux) {
 // doctor examines the cluster. It sends each request to all members in parallel, one request after
 // the other, and combines the results.
 func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
-	s := srv.Node.Known()
+	s, began := srv.Node.Known(), time.Now()
 	if !s.Founded() {
 		return srv.doctorBeforeBootstrap(ctx)
 	}
@@ -93,21 +91,7 @@ func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 			m.Dials, m.DialError = nil, oneLine(err)
 		}
 	})
-	var session [8]byte
-	rand.Read(session[:])
-	in := api.DoctorProbe{Session: hex.EncodeToString(session[:])}
-	for _, m := range members {
-		in.Nodes = append(in.Nodes, m.ID)
-	}
-	srv.eachMember(members, func(m *doctor.Member) {
-		err := askMember(ctx, srv, m, doctor.ProbeLasts+doctorLatency, api.PathDoctorProbe, in, &m.Probed, srv.doctorProbe)
-		if err == nil {
-			err = m.Probed.Validate(len(members))
-		}
-		if err != nil {
-			m.Probed, m.ProbeError = doctor.Probed{}, oneLine(err)
-		}
-	})
+	srv.probeInTurn(ctx, members, began.Add(doctorTurn))
 	if err := ctx.Err(); err != nil {
 		return doctor.Report{}, err
 	}

@@ -144,8 +144,8 @@ func (i inspector) Gather(ctx context.Context, s doctor.Subject) (doctor.Facts, 
 }
 
 // Probe sends nothing: the simulated network carries neither multicast nor VRRP.
-func (inspector) Probe(context.Context, doctor.Subject, doctor.Plan) (doctor.Probed, error) {
-	return doctor.Probed{}, nil
+func (inspector) Probe(ctx context.Context, _ doctor.Subject, _ doctor.Plan) (doctor.Probed, error) {
+	return doctor.Probed{}, wait.Sleep(ctx, doctor.ProbeLasts)
 }
 
 func (inspector) LocalRoute(netip.Addr) (string, bool) { return "", false }
