@@ -232,6 +232,7 @@ func (l *loader) checkHook(h *Hook) {
 			h.Keyword, shorten(strings.TrimSpace(h.User+" "+h.Group)))
 		return
 	}
+	l.warnIfGroupNeeded(h.Pos, h.Keyword+": user", h.User, h.Group)
 	c := command{
 		keyword: h.Keyword, pos: h.Pos, argv: h.Argv, user: h.User,
 		refuse: func(format string, args ...any) {

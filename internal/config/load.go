@@ -62,6 +62,8 @@ type Options struct {
 	// LookupUser and LookupGroup return the id of a user or group by name or number.
 	LookupUser  func(name string) (uint32, error)
 	LookupGroup func(name string) (uint32, error)
+	// NeedsGroup reports whether a user is a number whose group the machine does not know.
+	NeedsGroup func(user string) bool
 }
 
 // Load reads a configuration file with its includes. All problems are

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -44,6 +45,10 @@ func System(opt Options) Options {
 			}
 			return g.Gid, nil
 		})
+	}
+	opt.NeedsGroup = func(name string) bool {
+		_, err := script.LookupIdentity(name, "")
+		return errors.Is(err, script.ErrNeedsGroup)
 	}
 	return opt
 }

@@ -17,6 +17,9 @@ const DefaultUser = "keepalived_script"
 var errNoDefaultUser = errors.New("no user to run it as: enable_script_security is set, script_user is not, " +
 	"and user " + DefaultUser + " does not exist")
 
+// ErrNeedsGroup means that a numeric user has no entry from which its group could be read.
+var ErrNeedsGroup = errors.New("not in /etc/passwd, so its scripts cannot run; write its group too: UID GID")
+
 // An Identity is the user and the groups that a script runs as.
 type Identity struct {
 	User   string // name, for messages
@@ -31,11 +34,14 @@ type Identity struct {
 // number. Without a group it is the user's own. Supplementary groups are those
 // the user has after a login, so that a check may, for example, use a socket
 // that is open to a group. (keepalived gives none unless told to.)
+//
+// The static program reads only /etc/passwd and /etc/group. A user from LDAP is therefore given
+// by number, with a group, and gets no supplementary groups.
 func LookupIdentity(userName, groupName string) (Identity, error) {
 	u, err := user.Lookup(userName)
-	if unknown := (user.UnknownUserError)(""); errors.As(err, &unknown) {
-		if _, nan := strconv.Atoi(userName); nan == nil {
-			u, err = user.LookupId(userName)
+	if uid, numeric := parseID(userName); numeric && isUnlisted(err) {
+		if u, err = user.LookupId(strconv.FormatUint(uint64(uid), 10)); isUnlisted(err) {
+			return unlistedIdentity(userName, int(uid), groupName)
 		}
 	}
 	if err != nil {
@@ -45,21 +51,13 @@ func LookupIdentity(userName, groupName string) (Identity, error) {
 	if id.UID, err = strconv.Atoi(u.Uid); err != nil {
 		return Identity{}, fmt.Errorf("user %s: %w", userName, err)
 	}
-	gid := u.Gid
-	if groupName != "" {
-		g, err := user.LookupGroup(groupName)
-		if unknown := (user.UnknownGroupError)(""); errors.As(err, &unknown) {
-			if _, nan := strconv.Atoi(groupName); nan == nil {
-				g, err = user.LookupGroupId(groupName)
-			}
-		}
-		if err != nil {
-			return Identity{}, fmt.Errorf("look up group %s: %w", groupName, err)
-		}
-		gid = g.Gid
+	if groupName == "" {
+		id.GID, err = strconv.Atoi(u.Gid)
+	} else {
+		id.GID, err = lookupGID(groupName)
 	}
-	if id.GID, err = strconv.Atoi(gid); err != nil {
-		return Identity{}, fmt.Errorf("group of user %s: %w", userName, err)
+	if err != nil {
+		return Identity{}, fmt.Errorf("user %s: %w", userName, err)
 	}
 	id.Own = id.UID == os.Geteuid() && id.GID == os.Getegid()
 	if id.Own {
@@ -75,6 +73,45 @@ func LookupIdentity(userName, groupName string) (Identity, error) {
 		}
 	}
 	return id, nil
+}
+
+// unlistedIdentity returns the identity of a numeric user that /etc/passwd lacks.
+func unlistedIdentity(userName string, uid int, groupName string) (Identity, error) {
+	own := daemonIdentity()
+	switch {
+	case groupName == "" && uid == own.UID:
+		return own, nil
+	case groupName == "":
+		return Identity{}, fmt.Errorf("user %s: %w", userName, ErrNeedsGroup)
+	}
+	gid, err := lookupGID(groupName)
+	if err != nil {
+		return Identity{}, fmt.Errorf("user %s: %w", userName, err)
+	}
+	return Identity{User: userName, UID: uid, GID: gid, Own: uid == own.UID && gid == own.GID}, nil
+}
+
+// lookupGID returns the number of a group. A numeric group needs no entry.
+func lookupGID(name string) (int, error) {
+	g, err := user.LookupGroup(name)
+	if gid, numeric := parseID(name); numeric && isUnlisted(err) {
+		return int(gid), nil
+	}
+	if err != nil {
+		return 0, fmt.Errorf("look up group %s: %w", name, err)
+	}
+	return strconv.Atoi(g.Gid)
+}
+
+func parseID(name string) (id uint32, numeric bool) {
+	n, err := strconv.ParseUint(name, 10, 32)
+	return uint32(n), err == nil
+}
+
+// isUnlisted reports whether a lookup found no entry. A container may lack the whole file.
+func isUnlisted(err error) bool {
+	return errors.Is(err, os.ErrNotExist) || errors.As(err, new(user.UnknownUserError)) ||
+		errors.As(err, new(user.UnknownUserIdError)) || errors.As(err, new(user.UnknownGroupError))
 }
 
 // daemonIdentity is who the daemon itself runs as.

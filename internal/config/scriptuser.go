@@ -1,0 +1,15 @@
+package config
+
+import (
+	"github.com/raftvip/raftvip/internal/config/syntax"
+	"github.com/raftvip/raftvip/internal/script"
+)
+
+// warnIfGroupNeeded reports a numeric user that cannot run without a group. It only warns, because
+// older releases start with such a file.
+func (l *loader) warnIfGroupNeeded(pos syntax.Pos, keyword, user, group string) {
+	userAlone := user != "" && group == ""
+	if userAlone && l.opt.NeedsGroup != nil && l.opt.NeedsGroup(user) {
+		l.warnf(pos, "%s %s: %v", keyword, shorten(user), script.ErrNeedsGroup)
+	}
+}
