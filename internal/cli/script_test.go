@@ -20,6 +20,11 @@ import (
 func TestMain(m *testing.M) {
 	configfile.Root = "/nonexistent"
 	findKeepalived = func() []keepalived.Process { return nil }
+	if filepath.Base(os.Args[0]) != "raftvip" { // a script sets these for its commands
+		for _, name := range []string{"RAFTVIP_CONFIG", "RAFTVIP_DATA_DIR", "RAFTVIP_SOCKET", "RAFTVIP_TOKEN"} {
+			os.Unsetenv(name)
+		}
+	}
 	testscript.Main(m, map[string]func(){
 		"raftvip": func() { os.Exit(run(os.Args[1:])) },
 	})
