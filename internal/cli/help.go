@@ -82,6 +82,7 @@ var guessed = map[string]string{
 	"restore":    restoreHint,
 	"failover":   "to move the addresses, run: raftvip transfer",
 	"switchover": "to move the addresses, run: raftvip transfer",
+	"remove":     "to remove a machine, run: raftvip node remove NODE; to remove an address: raftvip vip del ADDRESS",
 	"node add":   "to print the line to paste on a new node, run: raftvip token create",
 }
 

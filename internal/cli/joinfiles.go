@@ -26,7 +26,7 @@ func offerKeepalivedFile(root fs.FS, c *config.Config, starts bool) string {
 	}
 	for _, path := range keepalivedFiles {
 		if info, err := fs.Stat(root, path[1:]); err == nil && info.Size() > 0 {
-			return fmt.Sprintf("note: raftvip does not run the checks and hooks in %s\nhint: to use that file, run: echo include %[1]s >>%s%s\n", path, own, reload)
+			return fmt.Sprintf("note: raftvip does not run the checks and hooks in %s\nhint: to use that file, in a root shell, run: echo include %[1]s >>%s%s\n", path, own, reload)
 		}
 	}
 	return ""

@@ -1,11 +1,20 @@
 package cli
 
 import (
+	"io/fs"
 	"strings"
 	"testing"
 
 	"github.com/raftvip/raftvip/internal/api"
 )
+
+func TestPluginWithoutPermissionNamesTheGroup(t *testing.T) {
+	var out strings.Builder
+	err := reportAsPlugin(&out, api.Health{}, fs.ErrPermission, false)
+	if exitCode(err) != 3 || !strings.Contains(out.String(), "group raftvip") {
+		t.Errorf("got %q and %v", &out, err)
+	}
+}
 
 func TestReportAsPlugin(t *testing.T) {
 	for want, tt := range []struct {

@@ -74,7 +74,7 @@ its ID. Join tokens become invalid. An interrupted rotation continues automatica
 			return call(cmd, g, api.PathRotate, in, func(r api.Rotated) string {
 				text := fmt.Sprintf("all members use the new secret (fingerprint %s) and refuse the old one; all join tokens are now invalid\n", r.Fingerprint)
 				if r.SecretFile != "" {
-					text += fmt.Sprintf("update secret_file on every node, and any copy that you keep: raftvip secret show > %s\n", r.SecretFile)
+					text += fmt.Sprintf("update secret_file on every node, and any copy that you keep; in a root shell, run: raftvip secret show > %s\n", r.SecretFile)
 				}
 				return text + "replace backups that were made with --with-secret"
 			})

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"strings"
 	"time"
 
@@ -118,6 +119,9 @@ var pluginResults = map[api.HealthState]struct {
 func reportAsPlugin(w io.Writer, health api.Health, failure error, asJSON bool) error {
 	if failure != nil {
 		health = api.Health{State: api.Unknown, Reason: display.Line(failure.Error())}
+	}
+	if errors.Is(failure, fs.ErrPermission) {
+		health.Reason += "; " + api.HintNoAccess
 	}
 	result := pluginResults[health.State]
 	if !asJSON {

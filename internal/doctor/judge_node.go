@@ -28,7 +28,7 @@ func judgeNode(f Facts) []Finding {
 	return n.all
 }
 
-const onThatNode = "on that node, run: "
+const onThatNode = "in a root shell on that node, run: "
 
 // notes gathers findings about a node.
 type notes struct {

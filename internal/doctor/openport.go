@@ -63,7 +63,7 @@ func (r ruleset) opening(base *ruleChain, where string, p packet, saved savedRul
 	switch {
 	case base.Table.Name == "firewalld" && p.in:
 		// A reload would close the ports that other programs have opened at run time.
-		return fmt.Sprintf(openPort+`run: for p in "" --permanent; do firewall-cmd $p --zone=%s --add-port=%d/tcp --add-port=%[2]d/udp; done`, firewalldZone(where, p.iface), p.dport)
+		return fmt.Sprintf(openPort+`in a root shell, run: for p in "" --permanent; do firewall-cmd $p --zone=%s --add-port=%d/tcp --add-port=%[2]d/udp; done`, firewalldZone(where, p.iface), p.dport)
 	case byUFW && strings.Contains(where, "-user-input"): // a plain "allow" would come after the operator's "deny"
 		return fmt.Sprintf(openPort+"run: ufw prepend allow in on %s to any port %d", p.iface, p.dport)
 	case byUFW && p.in:

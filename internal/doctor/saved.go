@@ -30,7 +30,7 @@ func savedGuards(files []string) (found []Problem) {
 // savedRules finds the files from which a machine loads its firewall at boot. They are below root, which is "" for this machine.
 type savedRules struct{ root string }
 
-const unsaved = "add this rule to whatever loads the firewall at boot, and run: "
+const unsaved = "add this rule to whatever loads the firewall at boot; then, in a root shell, run: "
 
 // insertNft says how to accept some packets first in a base chain, now and at every boot.
 func (s savedRules) insertNft(base *ruleChain, match string) string {
@@ -38,7 +38,7 @@ func (s savedRules) insertNft(base *ruleChain, match string) string {
 	for _, file := range rulesetFiles {
 		// A rule for an unknown chain would keep the whole file from loading.
 		if declares(s.withIncludes(file), base) {
-			return fmt.Sprintf(`run: printf '\n%s\n' | tee -a %s | nft -f -`, rule, s.root+file)
+			return fmt.Sprintf(`in a root shell, run: printf '\n%s\n' | tee -a %s | nft -f -`, rule, s.root+file)
 		}
 	}
 	return unsaved + "nft '" + rule + "'"
@@ -77,7 +77,7 @@ func (s savedRules) insertIptables(base *ruleChain, match string) string {
 	insert := fmt.Sprintf("for p in tcp udp; do %s -t %s %s", tool, base.Table.Name, rule)
 	for _, file := range []string{debianFile, "/etc/sysconfig/" + tool} {
 		if text, err := os.ReadFile(s.root + file); err == nil && strings.Contains("\n"+string(text), "\n*"+base.Table.Name+"\n") {
-			return fmt.Sprintf(`run: %s && sed -i --follow-symlinks "/^[*]%s/,/^COMMIT/s/^COMMIT/%s\n&/" %s; done`, insert, base.Table.Name, rule, s.root+file)
+			return fmt.Sprintf(`in a root shell, run: %s && sed -i --follow-symlinks "/^[*]%s/,/^COMMIT/s/^COMMIT/%s\n&/" %s; done`, insert, base.Table.Name, rule, s.root+file)
 		}
 	}
 	return unsaved + insert + "; done"

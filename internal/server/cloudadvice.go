@@ -93,7 +93,7 @@ func findBindAtBoot(found *verdict.List, node string, onLoopback []netip.Addr, p
 	for _, p := range ports {
 		if setting := sysctl.NonlocalBind(p.Addr.Is6()); slices.Contains(onLoopback, p.Addr) && sysctl.IsOff(setting) {
 			found.Add(verdict.BindAtBoot, node, "%s on %s listens on %s without ip_nonlocal_bind, so it may fail at the next boot",
-				listenerOf(p), node, netip.AddrPortFrom(p.Addr, p.Number)).Fix = "on each node, run: " + sysctl.Command(setting+"=1")
+				listenerOf(p), node, netip.AddrPortFrom(p.Addr, p.Number)).Fix = "in a root shell on each node, run: " + sysctl.Command(setting+"=1")
 			return
 		}
 	}

@@ -62,7 +62,7 @@ func (srv *Server) findTrustProblems(found *verdict.List, s *state.State) {
 	}
 	if path, secret := srv.File.Config().Raft.SecretFile, srv.Node.Secret(); path != "" && secret.Generation() > 0 {
 		if written, err := pki.ReadSecretFile(path); err == nil && written != secret {
-			found.Add(verdict.SecretFileStale, here, "secret_file is out of date, so this node could not rejoin after losing its data directory").Fix = "update it: raftvip secret show > " + path
+			found.Add(verdict.SecretFileStale, here, "secret_file is out of date, so this node could not rejoin after losing its data directory").Fix = "to update it, in a root shell, run: raftvip secret show > " + path
 		}
 	}
 	own, now := srv.Node.External(), time.Now()

@@ -100,7 +100,7 @@ func visitNotices(n api.Node) (all []notice) {
 			t := in.Terms[i]
 			all = append(all, notice{
 				loss: fmt.Sprintf("%s will serve %s while the next machine migrates, although %s %s fails here", n.Name, in.Name, t.Kind, t.Name),
-				fix:  `to keep the addresses away, give that check "weight 0" here first, and run: raftvip reload && raftvip migrate`,
+				fix:  `to keep the addresses away, give that check "weight 0" here first; then, in a root shell, run: raftvip reload && raftvip migrate`,
 			})
 		}
 	}

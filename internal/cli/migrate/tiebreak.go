@@ -40,7 +40,7 @@ func (m *Migration) tiebreakNotices(ctx context.Context) []notice {
 		m.step("testing the register")
 		if err := m.Host.ReadRegister(ctx, m.file, t.Register); err != nil {
 			return []notice{{fmt.Sprint(noFailover+"this machine cannot use the register: ", err),
-				"give it access (docs/registers.md); after the migration, run: raftvip reload && raftvip tiebreak show"}}
+				"give it access (docs/registers.md); after the migration, in a root shell, run: raftvip reload && raftvip tiebreak show"}}
 		}
 	}
 	return nil

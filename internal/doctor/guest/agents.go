@@ -46,7 +46,7 @@ func (f files) agents(cloud machine.Platform, link string) (found []Agent) {
 	// networkd ignores the agent's drop-in in /run if /etc has one of the same name.
 	mask := "etc/systemd/network/70-" + link + ".network.d/ec2net_alias.conf"
 	if cloud == machine.AWS && f.exist("run/systemd/network/70-"+link+".network.d/eni.conf") && !f.exist(mask) {
-		found = append(found, Agent{amazonAgent, "run: install -D -m 644 /dev/null /" + mask + " && networkctl reload"})
+		found = append(found, Agent{amazonAgent, "in a root shell, run: install -D -m 644 /dev/null /" + mask + " && networkctl reload"})
 	}
 	if cloud == machine.Azure && f.cloudInit("apply_network_config", "apply_network_config_for_secondary_ips") {
 		found = append(found, Agent{"cloud-init", `put "datasource: {Azure: {apply_network_config_for_secondary_ips: false}}" into /etc/cloud/cloud.cfg.d/99-raftvip.cfg`})
@@ -55,7 +55,7 @@ func (f files) agents(cloud machine.Platform, link string) (found []Agent) {
 		found = append(found, Agent{"cloud-init", `put "datasource: {Ec2: {apply_full_imds_network_config: false}}" into /etc/cloud/cloud.cfg.d/99-raftvip.cfg`})
 	}
 	if cloud == machine.OracleCloud && f.ocid() {
-		found = append(found, Agent{"ocid", `run: printf '[vnic]\nenabled = false\n' >/etc/oci-utils.conf.d/99-raftvip.conf && systemctl restart ocid`})
+		found = append(found, Agent{"ocid", `in a root shell, run: printf '[vnic]\nenabled = false\n' >/etc/oci-utils.conf.d/99-raftvip.conf && systemctl restart ocid`})
 	}
 	if cloud == machine.GoogleCloud && f.exist("usr/bin/google_guest_agent*") &&
 		!off(f.setting("ip_forwarding", "etc/default/instance_configs.cfg.distro", "etc/default/instance_configs.cfg.template", "etc/default/instance_configs.cfg")) {

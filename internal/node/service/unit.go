@@ -114,7 +114,7 @@ func (u Unit) Warnings(name, node string) (all []string) {
 		all = append(all, fmt.Sprintf("%s has no service %s; it counts as down there until it is installed", node, name))
 	case u.Unbound != "":
 		fix := api.Service{Name: name, Unbound: u.Unbound}.BindCommand()
-		all = append(all, fmt.Sprintf("service %s cannot listen on %s without ip_nonlocal_bind; on %s, run: %s", name, u.Unbound, node, fix))
+		all = append(all, fmt.Sprintf("service %s cannot listen on %s without ip_nonlocal_bind; in a root shell on %s, run: %s", name, u.Unbound, node, fix))
 	case !u.active():
 		all = append(all, fmt.Sprintf("service %s is down on %s; run there: systemctl enable --now %[1]s", name, node))
 	}
