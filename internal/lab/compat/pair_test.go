@@ -126,6 +126,8 @@ func TestOldPairDataDirectoriesOpen(t *testing.T) {
 		"0eb6eba4-cloud": pair.Out,
 		"23aa12c0-lan":   pair.Out, "23aa12c0-register": pair.Shared, "23aa12c0-service": pair.Out, "23aa12c0-settings": pair.Out,
 		"23aa12c0-cloud": pair.Out,
+		"cbb6ade5-lan":   pair.Out, "cbb6ade5-register": pair.Shared, "cbb6ade5-service": pair.Out, "cbb6ade5-settings": pair.Out,
+		"cbb6ade5-cloud": pair.Out,
 	} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
