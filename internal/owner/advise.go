@@ -42,8 +42,13 @@ func (o *Owner) advise(in *ownInputs, s *state.State) time.Duration {
 	if last, ok := o.ownerBeforeRestart(in.standing, s, nodes); ok && !holds {
 		in.decision = policy.AfterRestart(in.decision, in.now-o.leader.since, nextOwner(in.decision, nodes), last)
 	}
+	in.decision = policy.Relay(in.decision, in.now-o.leader.since, in.was == owning, in.self, nodes)
+	o.leader.relayFailed = o.leader.relayFailed && in.decision.Relayed
 	if in.decision.Transfer {
 		in.decision, in.handover = o.damping.retries.Next(in.decision, o.leader.policy, in.now, self, holds, o.state == owning, nodes)
+	}
+	if passesOn := in.self.Witness && in.handover; passesOn && release.To == self && release.Term+1 == in.standing.Term {
+		in.decision.Reason += "; before that: " + release.Reason // the history has one entry for both steps
 	}
 	in.decision.Loop = cmp.Or(in.decision.Loop, missed)
 	return in.decision.NextCheck

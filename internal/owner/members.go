@@ -69,6 +69,7 @@ func (o *Owner) coverage() *policy.Coverage {
 		return nil
 	}
 	coverage.Unlisted = min(o.monitor.unlisted, coverage.Missing)
+	coverage.Unplugged = coverage.Missing >= coverage.Wanted && !o.monitor.hasCarrier
 	return &coverage
 }
 

@@ -57,10 +57,11 @@ type addressMonitor struct {
 	// unreached and deliveredLater are those of Resolved.
 	unreached, deliveredLater bool
 
-	// cause caches causeOf(addrs, links) until either slice is replaced.
-	cause string
-	addrs []vip.Address
-	links []vip.Link
+	// cause and hasCarrier cache causeOf and anyHasCarrier until addrs or links is replaced.
+	cause      string
+	hasCarrier bool
+	addrs      []vip.Address
+	links      []vip.Link
 
 	// The other inputs of the last check, and when its result expires. The result is cached because
 	// reading the status of a thousand addresses holds the Keeper's lock.
@@ -90,7 +91,7 @@ func (t *addressMonitor) check(now time.Duration, owns bool, addrs []vip.Address
 	t.unannounced = unannounced
 	if !known {
 		t.addrs, t.links = addrs, links
-		t.cause = causeOf(addrs, links)
+		t.cause, t.hasCarrier = causeOf(addrs, links), anyHasCarrier(addrs, links)
 	}
 	t.owned, t.kept = owns, changed
 	st := keeper.Status()
@@ -127,6 +128,15 @@ func causeOf(addrs []vip.Address, links []vip.Link) string {
 		}
 	}
 	return b.String()
+}
+
+// anyHasCarrier reports whether some address is on a running interface. An untracked address counts too, because it may serve.
+func anyHasCarrier(addrs []vip.Address, links []vip.Link) bool {
+	used := make(map[string]bool)
+	for _, a := range addrs {
+		used[a.Carrier()] = true
+	}
+	return slices.ContainsFunc(links, func(l vip.Link) bool { return used[l.Name] && l.Running })
 }
 
 // obstacles counts the addresses that cannot come up and keeps the first reason.

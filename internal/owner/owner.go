@@ -64,6 +64,7 @@ type leadership struct {
 	successor   Successor
 	pinned      bool     // an operator moved the group here, so it is not preempted
 	unreachable []string // members that were not responding in the last iteration as leader
+	relayFailed bool     // the hand-over to a witness has failed, and is being retried
 }
 
 // New returns the Owner of a group. It starts nothing; call Run.

@@ -125,7 +125,10 @@ func (o *Owner) planHandover(it *iteration) {
 
 func (o *Owner) handOverByPolicy(ctx context.Context, it *iteration) {
 	if err := o.handOver(ctx, it.decision.To, withFailing(it.decision.Reason, o.failingFor(it)), false); err != nil {
-		o.cfg.Log.Warn("cannot hand over", "reason", it.decision.Reason, "error", err)
+		if !o.leader.relayFailed { // a witness refuses for as long as the lost node is dead
+			o.cfg.Log.Warn("cannot hand over", "reason", it.decision.Reason, "error", err)
+		}
+		o.leader.relayFailed = it.decision.Relayed
 		return
 	}
 	if it.was == owning {

@@ -17,6 +17,8 @@ type Coverage struct {
 	Missing int `json:"missing,omitempty"`
 	// Unlisted is how many of the missing addresses only another node's file has.
 	Unlisted int `json:"unlisted,omitempty"`
+	// Unplugged means that no address is on an interface with a carrier.
+	Unplugged bool `json:"unplugged,omitempty"`
 	// Reason names the addresses and what is in the way, such as "2001:db8::10:
 	// permission denied". Empty if none is missing.
 	Reason string `json:"reason,omitempty"`

@@ -45,6 +45,8 @@ type Decision struct {
 	// Transfer: hand the group over to the node with the ID To.
 	Transfer bool
 	To       string
+	// Relayed: that node is a witness, which is to pass the group on.
+	Relayed bool
 	// Release: this node must give up its addresses, or not take them, even if
 	// no node takes them over.
 	Release bool
@@ -74,7 +76,7 @@ type Decision struct {
 //
 //  1. A leader that is barred (fault, drained, witness) hands over at once to the
 //     best eligible node; if there is none, the addresses are released. Priorities,
-//     nopreempt and preempt_delay do not matter.
+//     nopreempt and preempt_delay do not matter. A witness hands over to no unplugged node.
 //  2. A leader whose checks have not all given a first result stays if it owns
 //     (they run anew after a reload; each ends within its timeout). If it does not
 //     own, nobody may own yet, and after [ReadyGrace] it hands over to the best
@@ -153,6 +155,9 @@ func Step(s State, now time.Duration, owner string, owning bool, nodes []Node) (
 		ahead = candidates[0].shortOf(self)
 	}
 	switch {
+	case witness:
+		s.better, d = nil, leaveAsWitness(self, candidates)
+		d.Release = !d.Transfer
 	case self.barred() != "":
 		s.better, d = nil, leave(whyBarred(self), candidates)
 		d.Release = !d.Transfer

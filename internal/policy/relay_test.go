@@ -1,0 +1,62 @@
+package policy
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+var unplugged = Coverage{Wanted: 1, Missing: 1, Unplugged: true, Reason: "interface eth0 is down"}
+
+func TestRelay(t *testing.T) {
+	type inputs struct {
+		self, peer, witness Node
+		d                   Decision
+		led                 time.Duration
+		owns                bool
+	}
+	fault := func(in *inputs) {
+		in.self.Coverage, in.self.Faults, in.d.Release = Coverage{}, []string{"script failed"}, true
+	}
+	for name, c := range map[string]struct {
+		change func(*inputs)
+		want   string
+	}{
+		"the owner is unplugged":           {func(*inputs) {}, "w"},
+		"it is in FAULT, and has released": {func(in *inputs) { fault(in); in.owns = false }, "w"},
+		"it has yet to release":            {fault, ""},
+		"it stops":                         {func(in *inputs) { in.self.Faults, in.owns = []string{Stopping}, false }, ""},
+		"only its announcer fails":         {func(in *inputs) { in.self.Coverage.Unplugged = false }, ""},
+		"only its check fails":             {func(in *inputs) { in.self.Coverage, in.self.Degraded = Coverage{}, true }, ""},
+		"it is a hybrid backup":            {func(in *inputs) { in.self.Coverage = Coverage{} }, ""},
+		"another node can take over":       {func(in *inputs) { in.d = Decision{Transfer: true, To: "c"} }, "c"},
+		"it reaches its peer":              {func(in *inputs) { in.peer.Connected = true }, ""},
+		"the peer is drained":              {func(in *inputs) { in.peer.Drained = true }, ""},
+		"the witness is lost too":          {func(in *inputs) { in.witness.Connected = false }, ""},
+		"it was just elected":              {func(in *inputs) { in.led = relayAfter - 1 }, ""},
+		"the witness has just handed over": {func(in *inputs) { in.witness.HandedOver = true }, ""},
+		"that was a while ago":             {func(in *inputs) { in.witness.HandedOver, in.led = true, relayBackAfter }, "w"},
+	} {
+		in := inputs{
+			self: Node{ID: "a", Self: true, Voter: true, Coverage: unplugged}, peer: Node{ID: "b", Voter: true},
+			witness: Node{ID: "w", Witness: true, Voter: true, Connected: true}, led: relayAfter, owns: true,
+		}
+		c.change(&in)
+		got := Relay(in.d, in.led, in.owns, in.self, []Node{in.self, in.peer, in.witness})
+		if got.To != c.want || got.Transfer != (c.want != "") || got.Release != in.d.Release {
+			t.Errorf("%s: %+v, want a transfer to %q", name, got, c.want)
+		}
+	}
+}
+
+func TestWitnessWaitsForALink(t *testing.T) {
+	a := Node{ID: "a", Voter: true, Connected: true, CaughtUp: true, Ready: true, Coverage: unplugged}
+	witness := Node{ID: "w", Witness: true, Voter: true}
+	if _, d := Step(State{}, time.Second, "w", false, []Node{a, witness}); d.Transfer || !strings.Contains(d.Reason, unplugged.Reason) {
+		t.Errorf("beside an unplugged node: %+v", d)
+	}
+	a.Coverage.Unplugged = false // only a takeover can show whether any other obstacle is gone
+	if _, d := Step(State{}, time.Second, "w", false, []Node{a, witness}); d.To != "a" {
+		t.Errorf("beside a node with a link: %+v", d)
+	}
+}
