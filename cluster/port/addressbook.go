@@ -22,6 +22,8 @@ type nodeAddresses struct {
 	known []string
 	// said is the newest address that the node itself advertised.
 	said string
+	// worked are the last advertised addresses at which the node has answered.
+	worked []string
 	// good is set if the first address has worked and has not failed since.
 	good bool
 	// returnsLeft counts the remaining attempts to reach the node at said while another address is in use.
@@ -48,10 +50,16 @@ func (w *nodeAddresses) first() string {
 }
 
 // lead moves an address to the front.
-func (w *nodeAddresses) lead(address string) {
-	rest := slices.DeleteFunc(slices.Clone(w.known), func(a string) bool { return a == address })
-	w.known = append([]string{address}, rest...)
-	w.known = w.known[:min(len(w.known), maxKnown)]
+func (w *nodeAddresses) lead(address string) { w.known = ledBy(address, w.known) }
+
+func ledBy(address string, list []string) []string {
+	rest := slices.DeleteFunc(slices.Clone(list), func(a string) bool { return a == address })
+	return append([]string{address}, rest[:min(len(rest), maxKnown-1)]...)
+}
+
+// trustSaid records that the advertised address is worth returning to.
+func (w *nodeAddresses) trustSaid() {
+	w.returnsLeft, w.worked = returnAttempts, ledBy(w.said, w.worked)
 }
 
 // Where returns the address at which to dial a node. It may differ from address, which is the one
@@ -97,8 +105,9 @@ func (b *AddressBook) Said(id, address string) (moved bool) {
 	w.lead(address)
 	w.good = w.good && before == address
 	w.returnsLeft = 0
-	if w.good {
-		w.returnsLeft = returnAttempts
+	// If this node has lost that LAN too, its first dial after the other's return fails.
+	if w.good || slices.Contains(w.worked, address) {
+		w.trustSaid()
 	}
 	return before != "" && before != address
 }
@@ -109,7 +118,7 @@ func (b *AddressBook) Answered(id, address string) {
 	defer b.mu.Unlock()
 	w := b.of(id)
 	if address == w.said {
-		w.returnsLeft = returnAttempts
+		w.trustSaid()
 	}
 	if w.good && w.first() != address {
 		return // a node with several working addresses keeps its first
