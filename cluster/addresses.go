@@ -56,6 +56,12 @@ func (n *Node) Reached() []string {
 	return out
 }
 
+// OnDetour reports whether this node reaches a member at another address than the advertised one.
+func (n *Node) OnDetour(nodeID string) bool {
+	at, proven := n.port.Book.Proven()[nodeID]
+	return proven && at != n.Known().Nodes[nodeID].Address
+}
+
 // said records the address that a node advertises itself.
 func (n *Node) said(id, address string) {
 	if id == n.opts.Identity.NodeID || !n.member(id) || state.CheckAddress(address) != nil {

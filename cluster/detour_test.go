@@ -35,7 +35,13 @@ func TestConnectionsReturnToTheAdvertisedAddress(t *testing.T) {
 			return leading(lb1, lb2) == lb1
 		})
 
-		time.Sleep(time.Minute)
+		for range 600 {
+			time.Sleep(100 * time.Millisecond)
+			if !lb1.OnDetour(lb2.Self().NodeID) || !hasLease() {
+				t.Error("the node has left the only address that works")
+				break
+			}
+		}
 
 		// A handshake there takes longer than the lease lasts.
 		memoryNet.onDial.Store(advertised, func() { time.Sleep(400 * time.Millisecond) })

@@ -90,7 +90,7 @@ type leader struct {
 }
 
 // pickLeader returns a random leader that this node follows and must probe, or nil. setting names the gateway.
-// The heartbeats watch their own link, so that link counts only if the leader is suspected.
+// The heartbeats watch their own link, so that link counts only if the leader is suspected, or if they take a detour.
 func (p *patrol) pickLeader(setting string, suspected bool) (_ *leader, linkDown bool) {
 	for id, g := range p.cfg.Keeper.Vote().Groups() {
 		v, owner := g.View(), p.cfg.Owner(id)
@@ -99,7 +99,7 @@ func (p *patrol) pickLeader(setting string, suspected bool) (_ *leader, linkDown
 			continue
 		}
 		targets := perLink(owner.Targets())
-		if !suspected {
+		if !suspected && !p.cfg.Node.OnDetour(v.Leader) {
 			targets = slices.DeleteFunc(targets, func(t Target) bool { return p.cfg.onLink(t.Link, p.addrOf(v.Leader)) })
 		}
 		gateway, err := p.cfg.gatewayOf(setting, targets)

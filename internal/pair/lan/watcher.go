@@ -42,6 +42,7 @@ type Role struct {
 type Node interface {
 	Known() *state.State
 	Advertise() string
+	OnDetour(nodeID string) bool
 	Call(ctx context.Context, address, path string, in, out any) error
 }
 
