@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/identity"
@@ -21,10 +22,21 @@ func nextSteps(j *judge) {
 			p.Fix = removedFix
 		case p.Code == ownerUnknown.code && (NoQuorum.In(j.List) || leftOut.In(j.List)): // their fixes bring the addresses back
 			p.Fix = ""
+		case p.Code == voterSilent.code:
+			p.Fix = j.silentVoterFix(j.member(p.Node))
 		case p.Fix == oneVoter.fix && admitted >= 0:
 			p.Fix = admittedFix(j.Nodes[admitted])
 		}
 	}
+}
+
+// silentVoterFix covers an owner that has lost a node together with its clients, and keeps its majority over another card.
+func (j *judge) silentVoterFix(silent api.Node) string {
+	leaderOwns := slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Owner == j.Cluster.Leader })
+	if silent.Role == "witness" || j.Cluster.Voters < 3 || !leaderOwns {
+		return ""
+	}
+	return fmt.Sprintf("start %s, or repair the link to it; if its daemon runs and clients get no answer, run on %s: systemctl stop raftvip", silent.Name, j.Cluster.Leader)
 }
 
 func admittedFix(n api.Node) string {

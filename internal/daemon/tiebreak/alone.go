@@ -88,7 +88,7 @@ func (d *description) alone(t state.Tiebreak) {
 	switch {
 	case d.Away.Runs:
 		peer = d.peer + " runs, but no connection to it works"
-		start = "check that both nodes still have their own addresses; then open the daemons' port between the nodes, or repair that link; see: raftvip doctor"
+		start = "check that both nodes still have their own addresses; then open the daemons' port between the nodes, or repair that link; see: raftvip doctor" + d.stopOwner()
 	case d.Away.Stopped:
 		peer = d.peer + " was stopped"
 		if d.newcomer == "" {
@@ -136,9 +136,26 @@ func (d *description) alone(t state.Tiebreak) {
 	default:
 		d.problem(recover, "%s, and %s has not obtained the third vote", peer, d.self)
 	}
-	if last := &d.Problems[len(d.Problems)-1]; d.mayHaveMoved {
+	switch last := &d.Problems[len(d.Problems)-1]; {
+	case t.Mode == state.TiebreakRegister && !d.Away.Stopped && !d.drained: // a register does not show whether the peer runs
+		last.Fix = fmt.Sprintf("if %s runs, repair the link to it, or give each node a working address of the other with raftvip node peers; otherwise %s", d.peer, last.Fix)
+	case d.mayHaveMoved:
 		last.Fix = fmt.Sprintf("if both nodes have new addresses, give that of %s to raftvip node peers; otherwise %s", d.peer, last.Fix)
 	}
+}
+
+// stopOwner continues the hint for daemons that cannot connect. No hand-over is possible then, whatever keeps the clients out.
+func (d *description) stopOwner() string {
+	owner := "the owner of their address"
+	switch peerServes := len(d.Away.Serves) > 0; {
+	case !d.serving && !peerServes:
+		return ""
+	case !peerServes:
+		owner = d.self
+	case !d.serving:
+		owner = d.peer
+	}
+	return "; if clients get no answer, run on " + owner + ": systemctl stop raftvip"
 }
 
 // startOrReplace says what to do about a silent peer. A machine that has joined, or will by its file, cannot use a token.
