@@ -93,6 +93,9 @@ func (n *Node) handleJoin(ctx context.Context, req JoinRequest) (any, error) {
 	if !trusted {
 		got.Secret = n.Secret().Text()
 	}
+	if !trusted && n.opts.JoinWarnings != nil {
+		got.Warnings = n.opts.JoinWarnings(ctx)
+	}
 	n.log.Info("node admitted", "member", req.Name, "address", req.Address, "token", req.TokenID)
 	return got, nil
 }

@@ -97,6 +97,14 @@ type JoinAnswer struct {
 	// it also gets Cloud and Instances, so that the node can test its access to the provider before it joins.
 	Cloud     string           `json:"cloud,omitempty"`
 	Instances []state.Instance `json:"instances,omitempty"`
+	// Warnings are those of the leader's Options.JoinWarnings.
+	Warnings []JoinWarning `json:"warnings,omitempty"`
+}
+
+// A JoinWarning tells the operator of an admitted node about a weakness that the cluster now has.
+type JoinWarning struct {
+	Text string `json:"text"`
+	Hint string `json:"hint"`
 }
 
 // A Report is a node's status, which it sends to the leader every second and after each change.

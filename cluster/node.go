@@ -90,6 +90,8 @@ type Options struct {
 	// Restart asks for the node to be closed and reopened from its data directory. It does not
 	// wait. If it is nil, the node stays as it is, and Recover fails.
 	Restart func()
+	// JoinWarnings, if not nil, is called on the leader after it has admitted a node with a token. The node waits meanwhile.
+	JoinWarnings func(context.Context) []JoinWarning
 	// Handler, if not nil, serves the node API requests that this package does not serve itself.
 	Handler http.Handler
 	// Log receives the node's messages, and RaftLog those of Raft itself. Nil discards them.

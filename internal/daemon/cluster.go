@@ -47,7 +47,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 	d.tiebreak = tiebreak.New(tiebreak.Config{
 		Log: d.log, File: d.file.Config, DataDir: d.data.Path(), Owners: d.runners,
 		Links: d.links, Changed: &d.snapshots, LinksChanged: d.linksChanged(),
-		IsVirtual: d.isVirtual, SourceTowards: d.env.Addresses.SourceTowards, Env: d.env.Tiebreak,
+		IsVirtual: d.isVirtual, SourceTowards: d.env.Addresses.SourceTowards, Warnings: d.tiebreakWarnings, Env: d.env.Tiebreak,
 	})
 	d.member, err = member.Open(cluster.Options{
 		DataDir: d.data, Identity: id, External: external, Listener: d.env.Network.Port(), Machine: d.env.Machine.Facts,
@@ -63,7 +63,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return d.env.Network.Dial(ctx, qos.Dialer(c.Raft.DSCP, placement.Source(d.node.Advertise(), d.isVirtual).Control), network, address)
 		},
-		Pair: d.tiebreak.Keeper(), Tiebreak: tiebreak.Initial(c), PauseClock: d.env.PauseClock,
+		Pair: d.tiebreak.Keeper(), Tiebreak: tiebreak.Initial(c), PauseClock: d.env.PauseClock, JoinWarnings: d.joinWarnings,
 		Log: d.log.With("node", id.Name),
 	}, d.env.Addresses, d.file.Config)
 	if err != nil {

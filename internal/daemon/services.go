@@ -23,9 +23,10 @@ func (d *Daemon) openServices() {
 	d.runners.ClusterChanged.Subscribe(d.services)
 	d.knocker = knock.New(d.env.Knocks, d.knockView, &d.inputs, d.log)
 	d.runners.ClusterChanged.Subscribe(d.knocker)
+	d.openCards()
 	d.clientPath = &clientpath.Watcher{Config: clientpath.Config{
 		Host: d.env.Inspector, Cluster: d.node, Log: d.log,
-		Self: d.node.Self().NodeID, OtherLANs: d.member.Address.OtherLANs,
+		Self: d.node.Self().NodeID, OtherLANs: d.member.Address.OtherLANs, Cards: d.surveyCards,
 	}}
 }
 

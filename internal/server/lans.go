@@ -23,7 +23,7 @@ func findDifferentLANs(found *verdict.List, s *state.State, live []state.NodeRec
 			if !aIsOff || !bIsOff || isDirectLink(a, b, live, reports) {
 				continue
 			}
-			mover, fix := adviseLAN(a, b, ofA, ofB)
+			mover, fix := adviseLAN(a, b, ofA, ofB, reports)
 			p := found.Add(verdict.DifferentLANs, mover, "%s (%s) and %s (%s) advertise addresses on different LANs, so a failover may fail while either LAN is down",
 				a.Name, a.Address, b.Name, b.Address)
 			p.Fix = fix
@@ -52,15 +52,20 @@ func isDirectLink(a, b state.NodeRecord, live []state.NodeRecord, reports map[st
 	})
 }
 
-// adviseLAN returns the node that should advertise another address, and the hint. It prefers the clients' LAN.
-func adviseLAN(a, b state.NodeRecord, ofA, ofB advertise.OtherLAN) (mover, fix string) {
+// adviseLAN returns the node that should advertise another address, and the hint. It prefers the LAN of the third vote,
+// because a peer behind another card would split the votes, and then the clients' LAN.
+func adviseLAN(a, b state.NodeRecord, ofA, ofB advertise.OtherLAN, reports map[string]health.Seen) (mover, fix string) {
 	const listen = `if it listens on one address, change "listen" too, and restart it instead`
-	if ofA.Clients == ofB.Clients {
-		return b.Name, fmt.Sprintf(`choose one LAN, if possible that of the clients: write either "advertise %s" in the raft block of %s, `+
+	lan, aMoves, bMoves := "the LAN of the third vote", ofA.Own == reports[a.ID].Path.Cards.BesideThirdVote, ofB.Own == reports[b.ID].Path.Cards.BesideThirdVote
+	if aMoves == bMoves {
+		lan, aMoves, bMoves = "the clients' LAN", ofA.Clients, ofB.Clients
+	}
+	if aMoves == bMoves {
+		return b.Name, fmt.Sprintf(`choose one LAN, that of a witness or register, or else that of the clients: write either "advertise %s" in the raft block of %s, `+
 			`or "advertise %s" in that of %s, and reload that node; %s`, ofA.Own, a.Name, ofB.Own, b.Name, listen)
 	}
-	if ofA.Clients {
+	if aMoves {
 		b, ofB = a, ofA
 	}
-	return b.Name, fmt.Sprintf(`use the clients' LAN: allow raftvip's port on it, write "advertise %s" in the raft block of %s, and reload that node; %s`, ofB.Own, b.Name, listen)
+	return b.Name, fmt.Sprintf(`use %s: allow raftvip's port on it, write "advertise %s" in the raft block of %s, and reload that node; %s`, lan, ofB.Own, b.Name, listen)
 }

@@ -25,6 +25,10 @@ func TestDifferentLANs(t *testing.T) {
 	has := func(lans ...advertise.OtherLAN) clientpath.Report { return clientpath.Report{OtherLANs: lans} }
 	lb1, lb2 := node{"lb1", "192.0.2.11", has(on("lb2", "10.98.0.11"))}, node{"lb2", "10.98.0.12", has(on("lb1", "192.0.2.12"))}
 	const degraded, moveLb2 = api.Severity(api.Degraded), `clients' LAN: allow raftvip's port on it, write "advertise 192.0.2.12" in the raft block of lb2`
+	besideWitness := func(n node, own string) node {
+		n.report.Cards.BesideThirdVote = netip.MustParseAddr(own)
+		return n
+	}
 	for name, c := range map[string]struct {
 		nodes    []node
 		severity api.Severity
@@ -34,6 +38,10 @@ func TestDifferentLANs(t *testing.T) {
 		"the founder is off the clients' LAN": {
 			[]node{{"lb1", "10.98.0.11", has(on("lb2", "192.0.2.11"))}, {"lb2", "192.0.2.12", has(on("lb1", "10.98.0.12"))}},
 			degraded, `write "advertise 192.0.2.11" in the raft block of lb1,`,
+		},
+		"a witness behind the other card": {
+			[]node{besideWitness(lb1, "10.98.0.11"), besideWitness(lb2, "10.98.0.12"), {"witness", "10.98.0.13", has()}},
+			api.Warning, `third vote: allow raftvip's port on it, write "advertise 10.98.0.11" in the raft block of lb1,`,
 		},
 		"a peer of 0.7.0": {
 			[]node{lb1, {"lb2", "10.98.0.12", clientpath.Report{Unadvertised: netip.MustParseAddr("192.0.2.12")}}},

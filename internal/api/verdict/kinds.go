@@ -110,6 +110,7 @@ var (
 	portUnanswered    = kind("port-unanswered", warning, 0, "").warns("port")
 	ServiceMisbound   = kind("service-misbound", warning, 0, "").warns("service")
 	NoDefaultRoute    = kind("no-default-route", warning, 0, "", OwnAddressLost).warns("interface")
+	CardLayout        = kind("card-layout", warning, 0, "").warns("heartbeat")
 	PacketLoss        = kind("packet-loss", warning, 0, "check the cables, switch ports and load of both nodes; to see their errors, run on both: ip -s link").warns("heartbeat")
 	LogOutputLost     = kind("log-output-lost", warning, 0, "start journald if it is stopped; if the log goes to a pipe, restart the daemon")
 	FailbackWaits     = kind("failback-waits", warning, 0, "wait if the hook copies data; if it never ends, set hook_timeout in the raft block, or use raftvip transfer")

@@ -58,7 +58,9 @@ func (s *Service) set(ctx context.Context, in api.TiebreakRequest) (api.Tiebreak
 	api.Progress(ctx, "waiting until both nodes use the new tie-breaker")
 	for {
 		if f := s.facts(); f.setting == t && !describe(f).Pending {
-			return describe(f), nil
+			inForce := describe(f)
+			inForce.Problems = append(inForce.Problems, s.cfg.Warnings(ctx)...)
+			return inForce, nil
 		}
 		if wait.Sleep(ctx, inForcePoll) != nil {
 			return api.Tiebreak{}, state.Refuse(state.CodeUncertain, `see "raftvip tiebreak show"; the change continues by itself when both nodes respond`,

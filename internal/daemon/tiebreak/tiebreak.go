@@ -69,6 +69,8 @@ type Config struct {
 	IsVirtual    func(netip.Addr) bool
 	// SourceTowards is that of advertise.Host.
 	SourceTowards func(address string) (netip.Addr, bool)
+	// Warnings returns what the operator should know about a tie-breaker that was just set.
+	Warnings func(context.Context) []api.TiebreakProblem
 	Env
 }
 

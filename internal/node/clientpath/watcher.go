@@ -1,6 +1,6 @@
 // Package clientpath finds signs that clients would not reach a service on this node: a wrong listening address,
 // a missing default route, packet loss, or a peer that uses another LAN.
-// It sends nothing. Each sign is a guess, so it is only reported.
+// It sends no probe. Each sign is a guess, so it is only reported.
 package clientpath
 
 import (
@@ -13,7 +13,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/node/advertise"
-	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/node/cards"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -21,15 +21,14 @@ const lookEvery = 5 * time.Second
 
 // A Report is what a node has found.
 type Report struct {
-	// Misbound is set only by nodes of 0.7.0, and is ignored. Each node now reports such a socket to doctor.
-	Misbound service.Port `json:"misbound,omitzero"`
 	// Routes has an entry for each family of the virtual addresses.
 	Routes []DefaultRoute `json:"routes,omitempty"`
 	Losses []Loss         `json:"losses,omitempty"`
 	// OtherLANs are the members' LANs that this node is on and does not advertise.
 	OtherLANs []advertise.OtherLAN `json:"other_lans,omitempty"`
 	// Unadvertised is the address of OtherLANs in a pair. 0.7.0 sends and reads only this field.
-	Unadvertised netip.Addr `json:"unadvertised,omitzero"`
+	Unadvertised netip.Addr   `json:"unadvertised,omitzero"`
+	Cards        cards.Report `json:"cards,omitzero"`
 }
 
 // A DefaultRoute says whether a node has one for an address family.
@@ -62,7 +61,9 @@ type Config struct {
 	// Self is this node's ID, and OtherLANs the method of its advertise.Follower.
 	Self      string
 	OtherLANs func(others []state.NodeRecord) []advertise.OtherLAN
-	Log       *slog.Logger
+	// Cards judges the layout of the network cards.
+	Cards func(context.Context) cards.Report
+	Log   *slog.Logger
 }
 
 // A Watcher keeps the Report of one node.
@@ -88,7 +89,7 @@ func (w *Watcher) Run(ctx context.Context) {
 	for wait.Sleep(ctx, wait.UntilAligned(lookEvery)) == nil {
 		s := w.Cluster.Known()
 		lans := w.otherLANs(s)
-		w.report.Store(&Report{Routes: w.routes(s), Losses: w.losses(s), OtherLANs: lans, Unadvertised: unadvertised(s, lans)})
+		w.report.Store(&Report{Routes: w.routes(s), Losses: w.losses(s), OtherLANs: lans, Unadvertised: unadvertised(s, lans), Cards: w.Cards(ctx)})
 	}
 }
 

@@ -87,7 +87,9 @@ func (s *datagramSocket) Write(b []byte) (int, error) {
 func (s *datagramSocket) deliver(b []byte) {
 	s.net.mu.Lock()
 	defer s.net.mu.Unlock()
-	if to := s.peer.datagrams; to != nil && !to.shut && !to.closed && s.net.passesDatagrams(s.out) && len(to.inbox) < cap(to.inbox) {
+	to := s.peer.datagrams
+	isOpen := to != nil && !to.shut && !to.closed
+	if isOpen && s.net.callCuts[s.call] <= 0 && s.net.passesDatagrams(s.out) && len(to.inbox) < cap(to.inbox) {
 		s.net.traffic.Datagrams++
 		to.inbox <- b
 	}

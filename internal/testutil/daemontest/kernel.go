@@ -45,6 +45,10 @@ func newKernel(p *process) *kernel {
 		k.ChangeLink(Link, func(l *vip.Link) { l.MAC = p.MAC })
 		k.Configure(Link, p.OwnIP().String()+"/24")
 	}
+	if p.secondIP.IsValid() {
+		k.AddLink(SecondLink)
+		k.Configure(SecondLink, p.secondIP.String()+"/24")
+	}
 	if p.w.Loopbacks {
 		k.AddLink(placement.Loopback)
 		k.ChangeLink(placement.Loopback, func(l *vip.Link) { l.MAC, l.NoARP = nil, true })

@@ -1,6 +1,7 @@
 package daemontest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,10 +59,11 @@ type Machine struct {
 	// Log, if not nil, receives the daemon's log in place of the world's trace.
 	Log io.Writer
 
-	w       *World
-	files   files
-	process *process
-	events  []string // guarded by w.mu
+	w        *World
+	secondIP netip.Addr // of AddSecondCard
+	files    files
+	process  *process
+	events   []string // guarded by w.mu
 }
 
 // Add adds a machine with a configuration file and an empty data directory.
@@ -115,8 +117,11 @@ type files struct{ atomic.Pointer[fstest.MapFS] }
 func (f *files) Open(name string) (fs.File, error) { return f.Load().Open(name) }
 
 // Init makes the machine the first node of a cluster, as "raftvip init" does.
-func (m *Machine) Init(services ...string) {
-	m.w.must(m.install(m.identity(store.OriginInit, false), m.w.secret, store.Cache{}, &store.Seed{Services: services}))
+func (m *Machine) Init(services ...string) { m.InitWith(store.Seed{Services: services}) }
+
+// InitWith is Init with all that the flags of "raftvip init" can give.
+func (m *Machine) InitWith(seed store.Seed) {
+	m.w.must(m.install(m.identity(store.OriginInit, false), m.w.secret, store.Cache{}, &seed))
 }
 
 // InstallPeer gives the machine a new identity in the world's cluster, as peers and secret_file do.
@@ -129,6 +134,8 @@ type JoinOptions struct {
 	// Token is the token to present. If it is empty, the member creates one.
 	Token            string
 	Witness, Replace bool
+	// Advertise, if valid, replaces the machine's IP.
+	Advertise netip.Addr
 }
 
 // Join asks a member to admit the machine, and replaces its data directory, as "raftvip join" does.
@@ -148,8 +155,9 @@ func (m *Machine) Join(member *Machine, o JoinOptions) error {
 	ctx, cancel := context.WithTimeout(context.Background(), Patience)
 	defer cancel()
 	id := m.identity(store.OriginJoin, o.Witness)
+	address := netip.AddrPortFrom(cmp.Or(o.Advertise, m.IP), Port).String()
 	got, secret, err := m.w.Net.Endpoint(m.IP).Join(ctx, member.Address(), token, nil, cluster.JoinRequest{
-		NodeID: id.NodeID, Name: id.Name, Address: m.Address(), Witness: o.Witness, Replace: o.Replace, Clock: time.Now(),
+		NodeID: id.NodeID, Name: id.Name, Address: address, Witness: o.Witness, Replace: o.Replace, Clock: time.Now(),
 	})
 	if err != nil {
 		return err

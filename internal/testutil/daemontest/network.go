@@ -1,6 +1,7 @@
 package daemontest
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"net"
@@ -21,8 +22,12 @@ type Network struct {
 	conns     []*conn
 	// cuts counts the faults that hold up a direction, and streamCuts those of them that let datagrams pass.
 	cuts, streamCuts map[Direction]int
-	delays           map[Direction]time.Duration
-	weather          map[Direction]Weather
+	// callCuts counts the faults of CutCalls.
+	callCuts map[Direction]int
+	// firstIPs has a machine's IP for the address of its second card.
+	firstIPs map[netip.Addr]netip.Addr
+	delays   map[Direction]time.Duration
+	weather  map[Direction]Weather
 	// usual is the weather of the other directions.
 	usual   Weather
 	traffic Traffic
@@ -40,6 +45,7 @@ type Traffic struct{ Connections, Datagrams int }
 func newNetwork(mu *sync.Mutex, random *rand.Rand) *Network {
 	return &Network{
 		mu: mu, random: random, listeners: map[netip.Addr]*listener{}, cuts: map[Direction]int{}, streamCuts: map[Direction]int{},
+		callCuts: map[Direction]int{}, firstIPs: map[netip.Addr]netip.Addr{},
 		delays: map[Direction]time.Duration{}, weather: map[Direction]Weather{},
 	}
 }
@@ -87,11 +93,15 @@ func (n *Network) CutStreams(all ...Direction) (heal func()) {
 	return func() { healStreams(); healCut() }
 }
 
+// CutCalls drops all packets of the connections that the machine From opens to the address To. Other connections
+// between the two machines pass, as on another card. Router stands for the register.
+func (n *Network) CutCalls(all ...Direction) (heal func()) { return n.count(n.callCuts, all) }
+
 // Delay adds to the latency of a direction. 0 ends that.
 func (n *Network) Delay(d Direction, by time.Duration) { n.change(func() { n.delays[d] = by }) }
 
 func (n *Network) healAll() {
-	n.change(func() { clear(n.cuts); clear(n.streamCuts); clear(n.delays) })
+	n.change(func() { clear(n.cuts); clear(n.callCuts); clear(n.streamCuts); clear(n.delays) })
 }
 
 // Reset closes all connections of a machine.
@@ -133,9 +143,10 @@ func (n *Network) dial(ctx context.Context, from netip.Addr, address string) (ne
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Err: err}
 	}
-	d := Direction{from, to.Addr()}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	call := Direction{from, to.Addr()}
+	d := Direction{from, cmp.Or(n.firstIPs[call.To], call.To)}
 	for pause := n.latency(d) + n.latency(d.Reverse()); ; pause = synRetry {
 		n.mu.Unlock()
 		err := wait.Sleep(ctx, pause)
@@ -143,12 +154,13 @@ func (n *Network) dial(ctx context.Context, from netip.Addr, address string) (ne
 		if err != nil {
 			return nil, &net.OpError{Op: "dial", Err: ctx.Err()}
 		}
-		if n.cuts[d]+n.cuts[d.Reverse()] == 0 && !n.losesSegment(d) && !n.losesSegment(d.Reverse()) {
+		if n.cuts[d]+n.cuts[d.Reverse()]+n.callCuts[call] == 0 && !n.losesSegment(d) && !n.losesSegment(d.Reverse()) {
 			break
 		}
 	}
 	here, there := newConn(n, d), newConn(n, d.Reverse())
 	here.peer, there.peer = there, here
+	here.call, there.call = call, call
 	if to.Port() != Port || !n.listeners[d.To].offer(there) {
 		return nil, errRefused
 	}

@@ -73,7 +73,7 @@ func (p *process) run(ctx context.Context) error {
 	defer queue.Start(func(dropped int) { p.w.Say("%s dropped %d log lines", p.Name, dropped) })(time.Millisecond)
 	env := daemon.Env{
 		Log: slog.New(slog.NewTextHandler(queue, nil)).With("on", p.Name), Machine: p, Network: p, Addresses: ownRoutes{p.w.Net.Endpoint(p.IP), p.OwnIP()},
-		Inspector: inspector{p}, Service: service{p}, Units: &p.Units, Sockets: &p.Units, Knocks: knocks{p.Machine},
+		Inspector: inspector{p}, Service: service{p}, Units: &p.Units, Sockets: &p.Units, Knocks: knocks{p.Machine}, Cards: cardHost{p},
 		Files:   &config.Options{HostName: p.Name, FS: syntax.Rooted(&p.files)},
 		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: p.frames(), Register: registerClient{p}, IsCard: p.isCard},
 		PauseClock: p.clock.now, OpenCloud: p.openCloud,

@@ -60,7 +60,7 @@ func (c registerClient) travel(d Direction) {
 	for pause := n.latency(d) + time.Duration(n.random.Int64N(int64(c.w.Register.fault.Slow+1))); ; pause = Heartbeat / 3 {
 		n.mu.Unlock()
 		time.Sleep(pause)
-		if n.mu.Lock(); n.cuts[d] <= 0 {
+		if n.mu.Lock(); n.cuts[d]+n.callCuts[Direction{c.IP, Router}] <= 0 {
 			return
 		}
 	}

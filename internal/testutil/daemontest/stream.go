@@ -13,6 +13,7 @@ import (
 type conn struct {
 	net      *Network
 	out      Direction
+	call     Direction // from the caller to the address that it has dialled
 	peer     *conn
 	incoming []segment
 	deadline time.Time
@@ -59,7 +60,7 @@ func (c *conn) Read(b []byte) (int, error) {
 			return 0, net.ErrClosed
 		case wait <= 0:
 			return 0, os.ErrDeadlineExceeded
-		case len(c.incoming) == 0 || c.net.cuts[c.peer.out] > 0 && !c.incoming[0].due.Equal(c.read):
+		case len(c.incoming) == 0 || c.net.cuts[c.peer.out]+c.net.callCuts[c.call] > 0 && !c.incoming[0].due.Equal(c.read):
 		case time.Now().Before(c.incoming[0].due):
 			wait = min(wait, time.Until(c.incoming[0].due))
 		case c.incoming[0].data == nil:

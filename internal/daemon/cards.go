@@ -1,0 +1,49 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/node/cards"
+	"github.com/raftvip/raftvip/internal/pair/lan"
+)
+
+// openCards builds the judge of the network cards, except in a cloud, whose cards have no cables.
+func (d *Daemon) openCards() {
+	if d.env.Machine.Platform() == "" {
+		network := cmp.Or[lan.Network](d.env.Tiebreak.Network, lan.Kernel{})
+		d.cards = &cards.Surveyor{Host: d.env.Cards, DefaultGateway: network.DefaultGateway, Log: d.log}
+	}
+}
+
+func (d *Daemon) surveyCards(ctx context.Context) cards.Report {
+	if d.cards == nil {
+		return cards.Report{}
+	}
+	n := cards.Node{ID: d.node.Self().NodeID, Cluster: d.node.Known(), File: d.file.Config(), Links: d.links()}
+	for _, t := range d.runners.All() {
+		n.Placed = append(n.Placed, d.resolver.Placements(t.ID)...)
+	}
+	return d.cards.Survey(ctx, n)
+}
+
+// ownCardFindings is for a command that has just changed the voters. The other nodes have not reported since.
+func (d *Daemon) ownCardFindings(ctx context.Context) []cards.Finding {
+	return cards.Describe(cards.NodeRisks{Name: d.node.Self().Name, Risks: d.surveyCards(ctx).Risks})
+}
+
+func (d *Daemon) joinWarnings(ctx context.Context) (all []cluster.JoinWarning) {
+	for _, f := range d.ownCardFindings(ctx) {
+		all = append(all, cluster.JoinWarning{Text: f.Text, Hint: f.Fix})
+	}
+	return all
+}
+
+func (d *Daemon) tiebreakWarnings(ctx context.Context) (all []api.TiebreakProblem) {
+	for _, f := range d.ownCardFindings(ctx) {
+		all = append(all, api.TiebreakProblem{What: f.Text, Fix: f.Fix})
+	}
+	return all
+}

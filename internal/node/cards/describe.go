@@ -1,0 +1,92 @@
+package cards
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/raftvip/raftvip/internal/display"
+)
+
+const manual = " (docs/cards.md)"
+
+// A NodeRisks is the risks that a node has reported.
+type NodeRisks struct {
+	Name  string
+	Risks []Risk
+}
+
+// A Finding is a risk of one or more nodes, in words.
+type Finding struct {
+	Kind Kind
+	// Interface is the one whose failure would cost the service.
+	Interface string
+	Text, Fix string
+}
+
+// shared is a risk that several nodes have, each with an address of its own.
+type shared struct {
+	Risk
+	nodes, addresses []string
+}
+
+// Describe returns one finding for the nodes that have the same risk. It omits the kinds of newer versions.
+func Describe(nodes ...NodeRisks) (found []Finding) {
+	var all []shared
+	for _, n := range nodes {
+		for _, r := range n.Risks {
+			own := r.Advertise
+			r.Advertise = netip.Addr{}
+			at := slices.IndexFunc(all, func(s shared) bool { return s.Risk == r })
+			if at < 0 {
+				at, all = len(all), append(all, shared{Risk: r})
+			}
+			all[at].nodes = append(all[at].nodes, n.Name)
+			if own.IsValid() {
+				all[at].addresses = append(all[at].addresses, fmt.Sprintf(`"advertise %s" on %s`, own.WithZone(""), n.Name))
+			}
+		}
+	}
+	for _, s := range all {
+		if f, known := s.describe(); known {
+			found = append(found, f)
+		}
+	}
+	return found
+}
+
+func (s shared) describe() (_ Finding, known bool) {
+	nodes := strings.Join(s.nodes, " or ")
+	clients, other, voter := display.Clean(s.Clients), display.Clean(s.Other), display.Clean(s.Voter)
+	f := Finding{Kind: s.Kind, Interface: clients, Fix: s.moveHeartbeats(clients)}
+	if voter != "" {
+		f.Fix = fmt.Sprintf("only if the nodes can also reach %s over %s, route it there; then %s", voter, clients, f.Fix)
+	}
+	switch s.Kind {
+	case SplitVotes:
+		f.Text = fmt.Sprintf("a fault of the cable or switch port of %s on %s can stop the service: the owner would lose its clients and its peer, "+
+			"but keep the vote of %s over %s", clients, nodes, voter, other)
+		f.Fix = fmt.Sprintf("give %s an address that the nodes reach over %s, after opening its port there", voter, clients)
+		if len(s.addresses) == len(s.nodes) {
+			f.Fix = s.moveHeartbeats(other) + "; or " + f.Fix
+		}
+	case Backends:
+		f.Interface = other
+		f.Text = fmt.Sprintf("if the backends are behind %s, a fault of its cable on %s stops the service: the owner's check would fail, "+
+			"but a hand-over needs %[1]s too", other, nodes)
+		f.Fix = fmt.Sprintf("do nothing if no check depends on %s; otherwise %s", other, f.Fix)
+	case Unwatched:
+		f.Text = fmt.Sprintf("a dead switch port of %s on %s would stop the service unnoticed: the heartbeats use %s, and %[1]s has no gateway to test",
+			clients, nodes, other)
+	default:
+		return Finding{}, false
+	}
+	f.Fix += manual
+	return f, true
+}
+
+func (s shared) moveHeartbeats(to string) string {
+	return fmt.Sprintf("open raftvip's port on %s of each node, write that interface's address in each raft block (%s), and run raftvip reload on each",
+		to, strings.Join(s.addresses, ", "))
+}

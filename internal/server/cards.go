@@ -1,0 +1,41 @@
+package server
+
+import (
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/node/cards"
+	"github.com/raftvip/raftvip/internal/node/health"
+)
+
+func cardFindings(s *state.State, reports map[string]health.Seen) []cards.Finding {
+	var nodes []cards.NodeRisks
+	for _, n := range s.SortedNodes() {
+		if h := reports[n.ID]; alive(h) {
+			nodes = append(nodes, cards.NodeRisks{Name: n.Name, Risks: h.Path.Cards.Risks})
+		}
+	}
+	return cards.Describe(nodes...)
+}
+
+// findSplitVotes reports the layout that is bad at every site.
+func findSplitVotes(found *verdict.List, s *state.State, reports map[string]health.Seen) {
+	for _, f := range cardFindings(s, reports) {
+		if f.Kind == cards.SplitVotes {
+			p := found.Add(verdict.CardLayout, "", "%s", f.Text)
+			p.Interface, p.Fix = f.Interface, f.Fix
+		}
+	}
+}
+
+// addCardRisks is only for doctor, because a site may have the other layouts on purpose.
+func (srv *Server) addCardRisks(r *doctor.Report) {
+	for _, f := range cardFindings(srv.Node.Known(), srv.Reports.Seen()) {
+		if f.Kind != cards.SplitVotes {
+			r.Add(doctor.Finding{
+				Check: doctor.CheckHeartbeat, Node: r.Node, Interface: f.Interface, Result: doctor.Warn,
+				Code: verdict.CardLayout.Code(), Seen: f.Text, Do: f.Fix,
+			})
+		}
+	}
+}
