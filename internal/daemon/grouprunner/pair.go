@@ -78,10 +78,16 @@ func (o pairOwner) Role() lan.Role {
 // Targets implements lan.Owner.
 func (o pairOwner) Targets() []lan.Target {
 	places := o.t.advice.Resolver.Placements(o.t.ID)
+	hybrid := make(map[string]bool)
+	for _, in := range o.t.State().Instances {
+		if in.VRRP != "" {
+			hybrid[in.Name] = true
+		}
+	}
 	targets := make([]lan.Target, 0, len(places))
 	for _, at := range places {
 		if link := cmp.Or(at.Base, at.Link); link != "" {
-			targets = append(targets, lan.Target{Instance: at.Instance, Link: link, Addr: at.Address.Prefix.Addr().WithZone("")})
+			targets = append(targets, lan.Target{Instance: at.Instance, Link: link, Addr: at.Address.Prefix.Addr().WithZone(""), Hybrid: hybrid[at.Instance]})
 		}
 	}
 	return targets

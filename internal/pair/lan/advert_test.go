@@ -100,12 +100,24 @@ func TestPreflightJudgesTheAnswers(t *testing.T) {
 }
 
 func TestProbesCoverEachInstanceLinkAndFamily(t *testing.T) {
-	at := func(instance, link, addr string) Target { return Target{instance, link, netip.MustParseAddr(addr)} }
+	at := func(instance, link, addr string) Target {
+		return Target{Instance: instance, Link: link, Addr: netip.MustParseAddr(addr)}
+	}
 	all := []Target{
 		at("a", "eth0", "192.0.2.1"), at("a", "eth0", "192.0.2.2"), at("a", "eth0", "2001:db8::1"),
 		at("a", "eth1", "198.51.100.1"), at("b", "eth0", "192.0.2.3"),
 	}
 	if got := sample(all, 1); !slices.Equal(got, all[1:]) {
 		t.Errorf("%v, want %v", got, all[1:])
+	}
+}
+
+func TestVRRPMasterIsAStrangerOnlyBesideAnOwner(t *testing.T) {
+	target := Target{Link: "eth0", Addr: netip.MustParseAddr("192.0.2.10"), Hybrid: true}
+	frames := []neighborFrame{{link: "eth0", addr: target.Addr, mac: "keepalived"}}
+	for _, peerAnswers := range []bool{false, true} {
+		if stranger, _ := judge(target, Heard{Probe: true, Answers: peerAnswers}, frames); (stranger != "") != peerAnswers {
+			t.Errorf("the peer answers: %v; got %q", peerAnswers, stranger)
+		}
 	}
 }

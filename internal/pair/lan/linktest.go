@@ -158,13 +158,13 @@ func (t *test) probeOnce(ctx context.Context, peer string, g Gateway, target Tar
 
 // judge evaluates the frames that this node received while the peer listened for its probes.
 func judge(t Target, peer Heard, frames []neighborFrame) (stranger string, err error) {
-	answered := false
+	answered, vrrpMayServe := false, t.Hybrid && !peer.Answers
 	for _, f := range frames {
 		switch {
 		case !f.of(t) || f.probe:
 		case slices.Contains(peer.MACs, f.mac):
 			answered = true
-		case !f.own:
+		case !f.own && !vrrpMayServe:
 			stranger = fmt.Sprintf("%s, which is neither node, answers for %s on %s (proxy ARP or a duplicate address)", f.mac, t.Addr, t.Link)
 		}
 	}

@@ -10,6 +10,8 @@ import (
 type Target struct {
 	Instance, Link string
 	Addr           netip.Addr
+	// Hybrid means that a VRRP router outside the cluster may serve the address.
+	Hybrid bool
 }
 
 // sample selects one address for each instance, link and family. An owner may serve one instance
