@@ -59,11 +59,18 @@ func refuseSilence(s *state.State, nodes []policy.Node, owner, id, what, where s
 		if i := slices.IndexFunc(nodes, func(n policy.Node) bool { return n.Drained && n.ID != id }); i >= 0 {
 			hint = "first run: raftvip undrain " + nodes[i].Name + "; or repeat with --force"
 		}
+		if !slices.ContainsFunc(s.Instances, lacksVRRP) {
+			return state.Refuse(state.CodeSilences, hint,
+				"%s would take all addresses%s from the cluster: no other node can own them (%s); a VRRP peer takes over if one runs", what, where, others)
+		}
 		return state.Refuse(state.CodeSilences, hint,
 			"%s would silence all addresses%s: no other node can own them (%s)", what, where, others)
 	}
 	return nil
 }
+
+// lacksVRRP reports whether an instance has addresses that no VRRP peer can take over.
+func lacksVRRP(in state.Instance) bool { return in.VRRP == "" && len(in.Addresses) > 0 }
 
 // refuseEmpty refuses a change that would remove all addresses, unless force is set.
 func refuseEmpty(have, want []state.Instance, what string, force bool) error {

@@ -23,6 +23,7 @@ func TestChangeThatLeavesNoEligibleNodeIsRefused(t *testing.T) {
 	old := with(fit("lb2"), func(n *policy.Node) { n.ReportAge = time.Minute })
 	unready := with(fit("lb1"), func(n *policy.Node) { n.Ready = false })
 	one := &state.State{Instances: []state.Instance{{Name: "a", Addresses: virtual("10.0.0.1/24")}}}
+	hybrid := &state.State{Instances: []state.Instance{{Name: "b", VRRP: "hybrid", Addresses: virtual("10.0.0.2/24")}}}
 	none := &state.State{Instances: []state.Instance{{Name: "a"}}}
 	for _, tt := range []struct {
 		name   string
@@ -39,6 +40,7 @@ func TestChangeThatLeavesNoEligibleNodeIsRefused(t *testing.T) {
 		{"the other one does not answer", one, []policy.Node{fit("lb1"), silent}, "lb1", "lb1", false, "lb2 is not connected"},
 		{"the other one has not reported for long", one, []policy.Node{fit("lb1"), old}, "lb1", "lb1", false, "lb2 has sent no report for 60s"},
 		{"the only node", one, []policy.Node{fit("lb1")}, "lb1", "lb1", false, "it is the only node"},
+		{"the only node beside VRRP", hybrid, []policy.Node{fit("lb1")}, "lb1", "lb1", false, "a VRRP peer takes over if one runs"},
 		{"asked for", one, []policy.Node{fit("lb1")}, "lb1", "lb1", true, ""},
 		{"no address", none, []policy.Node{fit("lb1")}, "lb1", "lb1", false, ""},
 		{"one that may not own anyway", one, []policy.Node{fit("lb1"), failing}, "lb2", "lb1", false, ""},
