@@ -2,6 +2,7 @@ package verdict
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -71,7 +72,8 @@ func hooks(j *judge) {
 		}
 		owned := j.groups(func(g api.Group) bool { return g.State == "owner" && includes(g, h.Name) })
 		master := slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Up && v.Instance == h.Name })
-		if h.Running && j.now.Sub(h.At) >= longHook {
+		readsFIFO := strings.HasSuffix(h.Hook, "notify_fifo_script") // it runs as long as the daemon
+		if h.Running && !readsFIFO && j.now.Sub(h.At) >= longHook {
 			j.Add(hookRunsLong, j.Node.Name, "%s has been running on %s since %s", name, j.Node.Name, display.UTC(h.At))
 		}
 		switch {
