@@ -155,6 +155,8 @@ type GroupNode struct {
 	Services []Service `json:"services,omitempty"`
 	// Ports are the TCP ports on which it serves the group, or would.
 	Ports []Port `json:"ports,omitempty"`
+	// VRRPBackupOf names the hybrid instances in which it is not the master. A witness, which hears no VRRP, judges by it.
+	VRRPBackupOf []string `json:"-"`
 }
 
 // Kinds of troubles.

@@ -198,6 +198,11 @@ func (srv *Server) groupNodes(t GroupView, ownPriority int, owner string, report
 			v.Unselected = !v.Owner && unselected(n, h.Check.Instances, t.State().Instances)
 			v.Services, v.Ports = cleanServices(h.Services), srv.portsOf(n.ID, v.Owner, t.State(), inGroup)
 		}
+		for instance, router := range reports[n.ID].VRRP {
+			if !router.Master {
+				v.VRRPBackupOf = append(v.VRRPBackupOf, instance)
+			}
+		}
 		v.Eligible, v.Why = policy.Eligible(n)
 		out = append(out, v)
 	}

@@ -35,8 +35,8 @@ func trackedServices(j *judge) {
 }
 
 func (j *judge) judgeService(g api.Group, node string, s api.Service) {
-	kind, where := serviceDown, node
-	if node == g.Owner && !j.servedByPredecessor(g) {
+	kind, where, peer := serviceDown, node, j.peerServing(g)
+	if node == g.Owner && peer == "" && !j.servedByPredecessor(g) {
 		kind, where = ownerServiceDown, "the owner "+node
 	}
 	text, fix := fmt.Sprintf("service %s is down on %s", s.Name, where), "on "+node+", run: systemctl enable --now "+s.Name
@@ -50,7 +50,7 @@ func (j *judge) judgeService(g api.Group, node string, s api.Service) {
 		text, fix = fmt.Sprintf("service %s cannot be tracked on %s", s.Name, where), s.Error+"; fix that on "+node+", or track another service"
 	case s.Unbound != "":
 		text += ": it cannot listen on " + s.Unbound + " without ip_nonlocal_bind"
-		fix = "on every node, run: " + s.BindCommand()
+		fix = "in a root shell on every node, run: " + s.BindCommand()
 	case s.Cause == api.ServiceFailed:
 		text, fix = fmt.Sprintf("check %s fails on %s (%s)", s.Name, where, s.Detail), "see the log of that server on "+node
 	case s.Cause == api.ServiceHung:
@@ -62,6 +62,9 @@ func (j *judge) judgeService(g api.Group, node string, s api.Service) {
 		text, fix = text+": it "+s.Cause.Phrase(), ""
 	case s.Cause != "":
 		text += ": it " + s.Cause.Phrase()
+	}
+	if peer != "" {
+		text = fmt.Sprintf("%s serves %s; %s", peer, named(g.Addresses), text)
 	}
 	p := j.Add(kind, node, "%s", text)
 	p.Groups, p.Fix = []string{g.Name}, fix

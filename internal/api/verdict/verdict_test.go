@@ -98,6 +98,10 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		return func(s status) { s.Groups[0].Nodes[0].Services = []api.Service{service} }
 	}
 	up := tracks(api.Service{State: api.ServiceUp})
+	dead := tracks(api.Service{Name: "haproxy", State: api.ServiceDown})
+	addressWithoutVRRP := func(s status) {
+		s.Groups[0].Addresses = append(s.Groups[0].Addresses, api.Address{Prefix: netip.MustParsePrefix("192.0.2.20/24"), Instance: "mail"})
+	}
 	migrating := func(v api.VirtualRouter) func(status) {
 		v.Instance, v.Mode = "web", "hybrid"
 		return func(s status) {
@@ -215,6 +219,14 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"one-voter", 0, "degraded: the VRRP router 192.0.2.2 serves 192.0.2.10, and lb1 would take over", migrating(api.VirtualRouter{Master: peer, Entitled: true})},
 		{"one-voter", 0, "degraded: lb1 serves 192.0.2.10, and VRRP does not show whether", migrating(api.VirtualRouter{Up: true, Priority: 150, LastMaster: peer})},
 		{"one-voter", 0, "degraded: lb1 serves 192.0.2.10, and the preferred VRRP router 192.0.2.2 has fallen silent", migrating(api.VirtualRouter{Up: true, Priority: 50, LastMaster: peer})},
+		{"service-down", 0, "degraded: the VRRP router 192.0.2.2 serves 192.0.2.10; service haproxy is down on lb1", all(peerServes, dead)},
+		{"service-down", 0, "degraded: a VRRP router serves", all(dead, func(s status) { s.Node.Name, s.Groups[0].Nodes[0].VRRPBackupOf = "w", []string{"web"} })},
+		{"owner-service-down", 0, "outage", all(dead, func(s status) { s.Node.Name = "w" })},
+		{"owner-service-down", 0, "outage", all(peerServes, dead, addressWithoutVRRP)},
+		{"owner-service-down", 0, "outage", all(peerServes, dead, func(s status) { s.Node.Name, s.VRRP[0].Master = "lb2", &api.VRRPMaster{Node: "lb1"} })},
+		{"", 0, well, func(s status) {
+			s.Hooks = []api.Hook{{Hook: "notify_fifo_script", Running: true}, {Hook: "vrrp_notify_fifo_script", Running: true}}
+		}},
 		{"vrrp-only-fault vrrp-only", 8, "degraded: web is in fault on lb1: WHY", plain(api.VirtualRouter{State: "fault", Why: "WHY"}, "absent")},
 		{"vrrp-fault", 0, "degraded: web is in fault on lb1", func(s status) { s.VRRP = []api.VirtualRouter{{Instance: "web", Mode: "hybrid", State: "fault"}} }},
 		{"check-fails vrrp-only", 0, "degraded: script chk fails on the VRRP master lb1", plain(api.VirtualRouter{State: "master", Up: true, Check: failed}, "present")},

@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -78,4 +79,24 @@ func (j *judge) besideVRRP() string {
 		return fmt.Sprintf("%s, and %s would take over; ", j.serving(), j.Node.Name)
 	}
 	return ""
+}
+
+// peerServing names a VRRP router outside the cluster if such routers serve all addresses of a group, or returns "".
+func (j *judge) peerServing(g api.Group) (peer string) {
+	isWitness := j.member(j.Node.Name).Role == "witness"
+	for _, a := range g.Addresses {
+		followsPeer := func(v api.VirtualRouter) bool {
+			return v.Instance == a.Instance && !v.Up && v.Master != nil && v.Master.Node == ""
+		}
+		ownsAsBackup := func(n api.GroupNode) bool { return n.Name == g.Owner && slices.Contains(n.VRRPBackupOf, a.Instance) }
+		switch {
+		case slices.ContainsFunc(j.VRRP, followsPeer):
+			peer = cmp.Or(peer, j.otherMaster(a.Instance))
+		case isWitness && slices.ContainsFunc(g.Nodes, ownsAsBackup):
+			peer = "a VRRP router"
+		default:
+			return ""
+		}
+	}
+	return peer
 }
