@@ -38,6 +38,10 @@ func (m *Machine) Willing(now time.Duration) bool {
 	return m.config.Hybrid && (m.state == Master || m.state == Backup && m.claim(now, false) != "")
 }
 
+// ResetPreemptDelay makes the preempt delay begin anew. The delay also runs while a machine is not entitled,
+// because a sync group waits until all its members are Willing. Call it when a fault has ended.
+func (m *Machine) ResetPreemptDelay() { m.delaying = false }
+
 // claim returns the reason why a Backup may become master at once, or "".
 func (m *Machine) claim(now time.Duration, fellow bool) string {
 	s := m.master

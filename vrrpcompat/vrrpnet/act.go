@@ -113,6 +113,8 @@ func (r *Router) receiveAll() {
 			actions := r.m.Receive(now, a, d.Source)
 			if a.Priority != vrrpcompat.PriorityLeaving {
 				r.stat.LastHeard = Speaker{Addr: d.Source.WithZone(""), Priority: a.Priority, Interval: a.Interval, HeardAt: now}
+			} else {
+				r.stat.LastResigned = now
 			}
 			if after := r.outlook(); after != before {
 				r.notify()

@@ -265,6 +265,13 @@ func (r *Router) Disentitle(handedOver bool) {
 	})
 }
 
+// ResetPreemptDelay calls [vrrpcompat.Machine.ResetPreemptDelay].
+func (r *Router) ResetPreemptDelay() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.m.ResetPreemptDelay()
+}
+
 // Shutdown leaves the election until Startup. A master calls the Sink and then advertises priority
 // 0.
 func (r *Router) Shutdown() {

@@ -32,6 +32,8 @@ type Status struct {
 	// LastHeard is the sender of the last valid advertisement with a priority above 0, or zero. Unlike Other, it
 	// includes a master that this router preempts. Changed does not report it.
 	LastHeard Speaker
+	// LastResigned is when the last valid advertisement with priority 0 arrived, or zero.
+	LastResigned time.Duration
 	// Duplicate is a cluster member that also advertises while this node is entitled, or nil.
 	Duplicate *Duplicate
 
