@@ -26,6 +26,8 @@ type VirtualRouter struct {
 	MasterDown time.Duration `json:"-"`
 	// Preempting is set while LastMaster still serves with a lower priority, which a backup does not take for its Master.
 	Preempting bool `json:"-"`
+	// LastMasterLost is set if this node took over because LastMaster fell silent or resigned.
+	LastMasterLost bool `json:"-"`
 	// Deaf is set while a hybrid instance cannot receive advertisements, so Master says nothing.
 	Deaf bool `json:"-"`
 	// Losses counts how often the instance stopped being master on this node. Claims counts how

@@ -18,6 +18,13 @@ type fakeHolding struct {
 	wanted   vip.Wanted
 	announce []string
 	closed   bool
+	retained []netip.Addr
+}
+
+func (k *fakeHolding) Retain(addrs []netip.Addr) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.retained = addrs
 }
 
 func (k *fakeHolding) Set(w vip.Wanted) {

@@ -29,8 +29,9 @@ type Hybrid struct {
 	log      *slog.Logger
 	holdings *gates.Holdings
 	// config returns the node's file and report the results of its checks.
-	config func() *config.Config
-	report func() check.Report
+	config   func() *config.Config
+	report   func() check.Report
+	services func() Services
 	// members returns the other members' VRRP state, by instance.
 	members func() map[string][]Member
 	// newSlot creates a slot and fails if the guard has no free number. freeSlot frees a slot whose
@@ -64,6 +65,8 @@ type HybridConfig struct {
 	// File returns the node's file as last read. Report returns the results of its checks.
 	File   func() *config.Config
 	Report func() check.Report
+	// Services is called only by Follow, and only if an instance speaks VRRP.
+	Services func() Services
 	// Members returns the other members' VRRP state, by instance.
 	Members func() map[string][]Member
 	// Hold creates a gate with its own number in the guard, and an address set under that gate. It
@@ -81,7 +84,7 @@ type HybridConfig struct {
 // NewHybrid returns a Hybrid. It starts nothing before Run.
 func NewHybrid(c HybridConfig) *Hybrid {
 	return &Hybrid{
-		log: c.Log, holdings: c.Holdings, config: c.File, report: c.Report, members: c.Members,
+		log: c.Log, holdings: c.Holdings, config: c.File, report: c.Report, services: c.Services, members: c.Members,
 		newSlot: func() (*gates.Slot, error) {
 			gate, holding, err := c.Hold()
 			return &gates.Slot{Gate: gate, Holding: holding, Unguarded: c.Slow}, err
@@ -124,7 +127,11 @@ type virtualRouter struct {
 	silentUntil time.Duration
 	last        hybridDecision
 	// tenure counts this node's periods as master. A router that continues one begins no new period.
-	tenure tenure
+	tenure   tenure
+	demotion demotion
+	peer     peerWatch
+	// contends: nothing on this node keeps the instance from preempting.
+	contends bool
 }
 
 // A tenure counts the times that an instance has lost its addresses, including losses between two decisions.
@@ -151,6 +158,10 @@ func (h *Hybrid) Follow(s *state.State, owning bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.config()
+	var services Services
+	if slices.ContainsFunc(s.Instances, func(in state.Instance) bool { return in.VRRP != "" }) {
+		services = h.services()
+	}
 	of := make(map[netip.Addr]*gates.Slot)
 	seen := make(map[string]bool)
 	for _, in := range s.Instances {
@@ -169,11 +180,15 @@ func (h *Hybrid) Follow(s *state.State, owning bool) {
 				of[a.Prefix.Addr()] = p.slot
 			}
 		}
+		spoke := p.speaks
 		p.fault = ""
 		if p.speaks = in.VRRP != "" && !aboutToSpeak(c, in.Name); p.speaks {
-			h.configure(p, in, c, owning, noSlot)
+			h.configure(p, in, c, services, owning, noSlot)
 		} else {
 			h.release(p)
+		}
+		if p.speaks && !spoke && p.slot != nil {
+			p.slot.Holding.Retain(nil) // a VRRP peer may take the addresses from now on
 		}
 		if p.fault != "" && p.slot != nil {
 			p.slot.Revoke()
@@ -246,7 +261,7 @@ func forward(ctx context.Context, changed func() <-chan struct{}, wake func()) {
 
 // configure gives the instance the virtual router that the file describes. Removing VRRP from the
 // file has no effect until the cluster has adopted that change.
-func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config, owning bool, noSlot error) {
+func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config, services Services, owning bool, noSlot error) {
 	addrs := placement.Advertised(in)
 	file := speaking(c, in.Name)
 	switch {
@@ -266,6 +281,12 @@ func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config
 	}
 	p.silentUntil, p.lowerPrio = h.began+file.VRRP.StartupDelay, file.VRRP.LowerPrio
 	settings, priority := settingsOf(file), effective(h.report(), file)
+	if !mayDemote(c, file) {
+		services = Services{}
+	}
+	if p.demotion = p.demotion.step(h.now(), p.demotionInputs(services, settings.machine)); p.demotion.active {
+		priority = lowestPriority
+	}
 	if p.speaker != nil && (reflect.DeepEqual(p.settings, settings) || h.reconfigure(p, settings)) {
 		h.adjust(p, addrs, priority)
 		return
@@ -402,12 +423,16 @@ func (h *Hybrid) Decide(own, successor bool, out []string) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	for _, p := range h.routers { // before a sync group asks whether its members would preempt
+		p.contend(own && p.fault == "" && !p.demotion.active && !slices.Contains(out, p.name))
+	}
 	waiting := h.waiting()
 	for _, p := range h.routers {
 		if p.slot == nil {
 			continue
 		}
 		in := hybridInputs{own: own, successor: successor, speaks: p.speaks, fault: p.fault, started: h.now() >= p.silentUntil, waitsFor: waiting[p.name]}
+		in.demoted = p.demotion.active
 		if in.fault == "" && slices.Contains(out, p.name) {
 			in.fault = "the instance has a fault on this node, which owns the other instances"
 		}
@@ -422,6 +447,14 @@ func (h *Hybrid) Decide(own, successor bool, out []string) {
 		}
 		p.last, p.tenure = d, p.tenure.step(p.slot.Checkpoint().Losses, d.up, continuing)
 	}
+}
+
+// contend makes preempt_delay count from the end of a fault, as in keepalived.
+func (p *virtualRouter) contend(may bool) {
+	if may && !p.contends && p.speaker != nil {
+		p.speaker.ResetPreemptDelay()
+	}
+	p.contends = may
 }
 
 // instruct tells a virtual router whether it may speak. If it may not, its addresses are silenced
@@ -460,8 +493,18 @@ func (h *Hybrid) observe(p *virtualRouter) (master bool, other string) {
 	if st.Announcements > p.claims {
 		p.slot.Holding.Counter(p.lowerPrio.Repeat, p.lowerPrio.Delay)
 	}
-	p.claims = st.Announcements
+	p.claims, p.peer = st.Announcements, p.peer.step(h.now(), st, p.settings.machine)
 	return p.slot.Permitted(), other
+}
+
+// Retain is vip.Holding.Retain for the instances that have stopped speaking VRRP, as after a migration. They keep
+// their slots. The other instances retain nothing, because a VRRP peer may have their addresses.
+func (h *Hybrid) Retain(addrs []netip.Addr) {
+	h.each(func(p *virtualRouter) {
+		if p.slot != nil && !p.speaks {
+			p.slot.Holding.Retain(addrs)
+		}
+	})
 }
 
 // Faults returns the VRRP faults that keep this node from owning instances, by instance.

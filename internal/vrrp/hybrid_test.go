@@ -23,9 +23,10 @@ import (
 
 // fakeSpeaker writes down what it is told. It does not run: become is its machine.
 type fakeSpeaker struct {
-	told []string
-	st   vrrpnet.Status
-	sink vrrpnet.Sink
+	told   []string
+	st     vrrpnet.Status
+	sink   vrrpnet.Sink
+	delays int // calls of ResetPreemptDelay
 }
 
 func (f *fakeSpeaker) say(s string)                  { f.told = append(f.told, s) }
@@ -46,6 +47,7 @@ func (f *fakeSpeaker) Disentitle(handedOver bool) {
 		f.become(vrrpcompat.Backup)
 	}
 }
+func (f *fakeSpeaker) ResetPreemptDelay()        { f.delays++ }
 func (f *fakeSpeaker) SetPriority(p uint8)       { f.say("priority"); f.st.Priority = p }
 func (f *fakeSpeaker) SetFellows(a []netip.Addr) { f.say("fellows " + join(a)) }
 func (f *fakeSpeaker) SetAddresses(a []netip.Addr) error {
@@ -84,6 +86,7 @@ type rig struct {
 	conf     *config.Config
 	state    *state.State
 	reports  check.Report
+	tracked  Services
 	known    map[string][]Member
 	clock    time.Duration
 	full     error // no slot is to be had
@@ -97,7 +100,7 @@ func newRig(t *testing.T) *rig {
 		log: slog.New(slog.DiscardHandler), holdings: holdings, routers: map[string]*virtualRouter{},
 		config: func() *config.Config { return r.conf }, report: func() check.Report { return r.reports },
 		members: func() map[string][]Member { return r.known }, wake: func() {},
-		now: func() time.Duration { return r.clock },
+		now: func() time.Duration { return r.clock }, services: func() Services { return r.tracked },
 		newSlot: func() (*gates.Slot, error) {
 			if r.full != nil {
 				return nil, r.full
@@ -380,5 +383,37 @@ func TestNodeThatCannotSendVRRPDoesNotOwn(t *testing.T) {
 	none.Decide(true, false, nil)
 	if len(none.Faults()) != 0 || len(none.Report()) != 0 {
 		t.Error("a witness has no VRRP half")
+	}
+}
+
+func TestOnlyAnInstanceWithoutVRRPRetainsAddresses(t *testing.T) {
+	r := newRig(t)
+	retained := func() int { return len(r.routers["V"].slot.Holding.(*fakeHolding).retained) }
+	for i, step := range []struct {
+		mode string
+		want int
+	}{{"hybrid", 0}, {"off", 1}, {"hybrid", 0}} {
+		r.file(t, "vrrp "+step.mode)
+		r.state.Instances = placement.InstancesOf(r.conf)
+		if r.turn(false, true, false); retained() > 0 {
+			t.Errorf("step %d: an address has stayed retained", i)
+		}
+		if r.Retain([]netip.Addr{netip.MustParseAddr("10.0.0.1")}); retained() != step.want {
+			t.Errorf("step %d: %d retained, want %d", i, retained(), step.want)
+		}
+	}
+}
+
+func TestPreemptDelayBeginsWhenAFaultEnds(t *testing.T) {
+	r := newRig(t)
+	r.state.Instances = placement.InstancesOf(r.conf)
+	for i, step := range []struct {
+		own, down bool
+		want      int
+	}{{true, false, 1}, {true, false, 1}, {false, false, 1}, {true, false, 2}, {true, true, 2}, {true, false, 3}} {
+		r.tracked.Down = step.down
+		if r.turn(step.own, false, false); r.last().delays != step.want {
+			t.Errorf("step %d: the delay has begun %d times, want %d", i, r.last().delays, step.want)
+		}
 	}
 }

@@ -93,6 +93,7 @@ type speaker interface {
 	Run(context.Context) error
 	Entitle(fellow bool)
 	Disentitle(handedOver bool)
+	ResetPreemptDelay()
 	SetPriority(uint8)
 	SetFellows([]netip.Addr)
 	SetAddresses([]netip.Addr) error

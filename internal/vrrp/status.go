@@ -39,8 +39,9 @@ func (p *virtualRouter) status(names map[netip.Addr]string) api.VirtualRouter {
 		st := p.speaker.Status()
 		describeSpeaker(&v, p.settings, st, names)
 		v.Up, v.Losses = p.last.up && p.slot.Permitted(), p.slot.Checkpoint().Losses
-		if o := st.LastHeard; o.Addr.IsValid() && names[o.Addr] == "" {
-			v.LastMaster = describeMaster(&o, names)
+		peer := p.peer.step(boottime.Now(), st, p.settings.machine) // an advertisement does not always wake the owner's loop
+		if o := peer.heard; o.Addr.IsValid() && names[o.Addr] == "" {
+			v.LastMaster, v.LastMasterLost = describeMaster(&o, names), peer.lost
 			v.Preempting = st.State == vrrpcompat.Backup && o.Priority < st.Priority && boottime.Now()-o.HeardAt < 2*o.Interval
 			v.MasterDown = time.Duration(p.settings.machine.DownTimerAdverts)*o.Interval + time.Duration(256-v.Priority)*o.Interval/256
 		}

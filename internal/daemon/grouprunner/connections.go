@@ -74,5 +74,6 @@ func (s *Set) Addresses(group string) (all []connections.Address) {
 func (s *Set) Retain(group string, addrs []netip.Addr) {
 	if t := s.running(group); t != nil {
 		t.holding.Retain(addrs)
+		t.hybrid.Retain(addrs)
 	}
 }

@@ -1,8 +1,12 @@
 package grouprunner
 
 import (
+	"slices"
+
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner/gates"
+	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/vrrp"
 	"github.com/raftvip/raftvip/vip"
 )
@@ -12,7 +16,7 @@ import (
 func (s *Set) newHybrid(t *Runner, name string, slow bool) *vrrp.Hybrid {
 	return vrrp.NewHybrid(vrrp.HybridConfig{
 		Log: s.log.With("group", name), Holdings: t.Kept,
-		File: s.file.Config, Report: s.Checks.Report, Members: s.routers,
+		File: s.file.Config, Report: s.Checks.Report, Services: t.advice.servicesForVRRP, Members: s.routers,
 		Hold: func() (*vip.Gate, gates.Holding, error) {
 			gate, err := s.kernel.NewGate()
 			if err != nil {
@@ -23,6 +27,24 @@ func (s *Set) newHybrid(t *Runner, name string, slow bool) *vrrp.Hybrid {
 		Free: s.kernel.FreeGate,
 		Slow: slow, IsVirtual: s.IsVirtual, Wake: t.sink.Notify,
 	})
+}
+
+// servicesForVRRP describes the group's services on this node. Only the ownership loop may call it.
+func (a *advice) servicesForVRRP() vrrp.Services {
+	own := health.GroupReport{Services: a.services()}
+	s, hooks, down := a.members.State(), a.Hooks(a.name), len(own.Failures().Down())
+	// Only a leader knows which members are connected, so the age of a report decides.
+	betterMember := down > 0 && slices.ContainsFunc(a.Candidates(s, func(string) bool { return true }, false), func(n policy.Node) bool {
+		eligible, _ := policy.Eligible(n)
+		return eligible && !n.Self && len(n.Failures.Down()) < down
+	})
+	return vrrp.Services{
+		Down:          down > 0,
+		New:           slices.ContainsFunc(own.Services, func(one api.Service) bool { return one.State == api.ServiceNew }),
+		BetterMember:  betterMember,
+		HasMasterHook: a.duties.of(a.file.Config(), s.Instances).MasterHook,
+		HooksBusy:     hooks.Running || hooks.Waiting,
+	}
 }
 
 // routers returns the other members' VRRP states in hybrid instances, by name.

@@ -19,6 +19,7 @@ type Holding interface {
 	Changed() <-chan struct{}
 	Announce(reason string)
 	Counter(repeat int, delay time.Duration)
+	Retain([]netip.Addr)
 	Close(context.Context) error
 }
 
@@ -188,4 +189,5 @@ func (NoHolding) Status() vip.Status                 { return vip.Status{Applied
 func (NoHolding) Changed() <-chan struct{}           { return nil }
 func (NoHolding) Announce(string)                    {}
 func (NoHolding) Counter(int, time.Duration)         {}
+func (NoHolding) Retain([]netip.Addr)                {}
 func (NoHolding) Close(context.Context) error        { return nil }
