@@ -153,6 +153,7 @@ func removing(what string, edit func(*vrrpFile)) *chore {
 func (w *week) writeFile(m *netlab.Machine, edit func(*vrrpFile)) {
 	i := slices.Index(w.pair, m)
 	file := w.kind.file(i).with(edit)
+	file.isHybrid = w.kind.staysHybrid && w.unitOf(m) == "raftvip"
 	must(w.t, m.WriteFile(keepalivedFile, file.String(), 0o644))
 	if file.instances[len(file.instances)-1].link == furtherLink {
 		w.run(m, fmt.Sprintf("ip link add %s up type veth peer name port7 && ip link set port7 up && ip address add 172.16.7.%d/24 dev %[1]s", furtherLink, i+1))

@@ -22,6 +22,7 @@ func (c siteCase) String() string {
 func pastOutages() map[*siteKind][]siteCase {
 	return map[*siteKind][]siteCase{
 		backendsSite:     {{noChore, theOwner, powerLoss}},
+		hybridSite:       {{noChore, theOwner, deadService}},
 		routersSite:      {{noChore, theOwner, powerLoss}, {removeLAN, theStandby, pulledCable}},
 		hostNamesSite:    {{noChore, theOwner, pulledCable.compared()}},
 		peersSite:        {{restartSwitch, theOwner, deadPort}, {restartSwitch, theOwner, pulledCable.compared()}},

@@ -26,6 +26,8 @@ type siteKind struct {
 	hosts   func(*netlab.Host) netip.Addr
 	// migrates names the only machine that has left keepalived, or is "".
 	migrates string
+	// staysHybrid gives that machine "vrrp hybrid" and the flags instead of a migration and the check script.
+	staysHybrid bool
 
 	// joinsByName and listsPeers form the site with host names: by "join lb1", or by "peers" in the files.
 	joinsByName, listsPeers bool
@@ -61,6 +63,9 @@ var (
 		})}
 	hostNamesSite = &siteKind{name: "two cards, joined by name", lab: netlab.Options{PeerNetwork: true}, hosts: onSecondLAN, joinsByName: true,
 		flags: quickFlags, file: guideFile}
+	// keepalived's weight is negative, so that it ranks below a node without the script.
+	hybridSite = &siteKind{name: "a hybrid node with a tracked service", migrates: "lb1", staysHybrid: true, flags: "--service haproxy",
+		file: guideWith(func(f *vrrpFile) { f.weight = -2 })}
 	peersSite        = &siteKind{name: "two cards, peers by name", lab: netlab.Options{PeerNetwork: true}, hosts: onSecondLAN, listsPeers: true, file: guideFile}
 	privateCloudSite = &siteKind{name: "a cloud with a private network", lab: netlab.Options{Nodes: 3, PeerNetwork: true}, inCloud: true, hasPrivateBackend: true,
 		flags: quickFlags + " --cloud aws --advertise 10.98.0.11 --check " + dayCheck,
@@ -89,7 +94,7 @@ var siteKinds = []*siteKind{
 	{name: "a register", hasRegister: true, file: guideFile},
 	{name: "the standby has migrated", migrates: "lb2", file: guideFile},
 	{name: "the owner has migrated", migrates: "lb1", file: guideFile},
-	hostNamesSite, peersSite, privateCloudSite, largeTablesSite,
+	hybridSite, hostNamesSite, peersSite, privateCloudSite, largeTablesSite,
 }
 
 // hasFile reports whether raftvip reads the site's file.
@@ -115,7 +120,9 @@ type vrrpFile struct {
 	head, check      string
 	priority, weight int
 	hasSideCheck     bool
-	instances        []vrrpInstance
+	// isHybrid adds "vrrp hybrid", and leaves the service to raftvip's tracking.
+	isHybrid  bool
+	instances []vrrpInstance
 	// spare is the format of further addresses on eth0.
 	spare string
 }
@@ -145,11 +152,17 @@ func (f vrrpFile) with(edit func(*vrrpFile)) vrrpFile {
 
 func (f vrrpFile) String() string {
 	text, tracked := fmt.Sprintf("global_defs {\nscript_user root\n}\nvrrp_script alive {\nscript %q\ninterval 1\ntimeout 2\nweight %d\n}\n", f.check, f.weight), "alive"
+	if f.isHybrid {
+		tracked = ""
+	}
 	if f.hasSideCheck {
-		text, tracked = text+"vrrp_script side {\nscript /usr/bin/true\ninterval 5\nweight -4\n}\n", "alive\nside"
+		text, tracked = text+"vrrp_script side {\nscript /usr/bin/true\ninterval 5\nweight -4\n}\n", tracked+"\nside"
 	}
 	text += f.head
 	for _, in := range f.instances {
+		if f.isHybrid {
+			in.lines += "\nvrrp hybrid"
+		}
 		text += fmt.Sprintf("vrrp_instance %s {\ninterface %s\nvirtual_router_id %d\npriority %d\nvirtual_ipaddress {\n%s\n}\ntrack_script {\n%s\n}\n%s\n}\n",
 			in.name, in.link, in.id, f.priority, in.addresses, tracked, in.lines)
 	}
@@ -226,6 +239,8 @@ func (w *week) setUp(s *site) {
 	}
 	switch {
 	case s.manager == byKeepalived:
+	case w.kind.staysHybrid:
+		w.startHybrid()
 	case w.kind.migrates != "":
 		w.migrateOne()
 	default:
@@ -296,6 +311,17 @@ func (w *week) startPeers() {
 		w.run(m, "systemctl enable --quiet --now --no-block raftvip")
 	}
 	w.waitVoters(w.pair[0], "raftvip", len(w.pair))
+}
+
+func (w *week) startHybrid() {
+	node := w.named(w.kind.migrates)
+	peer := w.peerOf(node)
+	w.writeFile(peer, unedited)
+	w.run(peer, "systemctl enable --quiet --now keepalived")
+	w.awaitOwner(peer)
+	w.writeFile(node, unedited)
+	w.run(node, "echo include "+keepalivedFile+" >>"+ownFile+" && raftvip init --now "+w.kind.flags)
+	w.awaitOwner(node)
 }
 
 func (w *week) migrateOne() {

@@ -1,0 +1,162 @@
+//go:build nightly
+
+package e2e
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+// startNamingHAProxy starts a web server on each machine that answers with that machine's name.
+func (f *fleet) startNamingHAProxy() {
+	for _, m := range f.machines {
+		must(f.t, m.WriteFile(haproxyServer.path, fmt.Sprintf(namingHAProxy, webSocket, m.Name)+"    timeout http-keep-alive 1m\n", 0o644))
+	}
+	f.runAll("systemctl start haproxy")
+}
+
+func (f *fleet) pageFrom(m *netlab.Machine) error {
+	if page, err := getPage(dialer{from: f.lab.Client(0), to: documentedVIP, port: web{}.port()}, "/"); page != m.Name {
+		return fmt.Errorf("the client got %q, and not the page of %s: %v", page, m.Name, err)
+	}
+	return nil
+}
+
+func (f *fleet) awaitPageFrom(m *netlab.Machine) {
+	f.t.Helper()
+	began := time.Now()
+	f.eventually("a page", func() error { return f.pageFrom(m) })
+	f.t.Logf("%s serves after %v", m.Name, time.Since(began))
+}
+
+// keepsServing fails unless a machine answers all requests for longer than VRRP needs to preempt.
+func (f *fleet) keepsServing(m *netlab.Machine) {
+	f.t.Helper()
+	for began := time.Now(); time.Since(began) < steadyFor; time.Sleep(shortEvery) {
+		must(f.t, f.pageFrom(m))
+	}
+}
+
+// writeHybridFiles writes the files of docs/hybrid.md, with further lines in raftvip's instance, and starts keepalived.
+func (f *fleet) writeHybridFiles(lines string, peer *netlab.Machine, nodes ...*netlab.Machine) {
+	page := string(get[[]byte](f.t)(os.ReadFile(filepath.Join(repository, "docs/hybrid.md"))))
+	files := fencedBlock.FindAllStringSubmatch(strings.ReplaceAll(page, "vrrp hybrid\n", "vrrp hybrid\n"+lines), 2)
+	must(f.t, peer.WriteFile(keepalivedFile, files[0][3], 0o644))
+	for _, m := range nodes {
+		must(f.t, m.WriteFile(ownFile, f.run(m, "cat "+ownFile)+files[1][3], 0o640))
+	}
+	f.run(peer, "systemctl start keepalived")
+	f.awaitPageFrom(peer)
+}
+
+func newHybridSite(t *testing.T, lines string) (f *fleet, lb1, lb2 *netlab.Machine) {
+	netlab.Require(t, netlab.Deploy)
+	f, lb1, lb2 = newPairFleet(t)
+	f.startNamingHAProxy()
+	f.writeHybridFiles(lines, lb2, lb1)
+	return f, lb1, lb2
+}
+
+func TestHybridGuide(t *testing.T) {
+	const verdict = "raftvip status | head -1"
+	f, lb1, lb2 := newHybridSite(t, "")
+	g := f.guide("docs/hybrid.md")
+	g.next()
+	f.awaitPageFrom(lb1)
+	f.run(lb1, "systemctl stop haproxy && sleep 0.5 && systemctl start haproxy")
+	f.keepsServing(lb1)
+
+	g.next()
+	f.awaitPageFrom(lb2)
+	f.prints(lb1, verdict, "degraded: the VRRP router 192.0.2.12 serves 192.0.2.10; service haproxy is down on lb1")
+	g.next()
+	f.keepsServing(lb2)
+	f.awaitPageFrom(lb1)
+
+	f.prints(lb1, "raftvip drain lb1", "a VRRP peer takes over if one runs")
+	g.next()
+	f.awaitPageFrom(lb2)
+	g.next()
+	f.awaitPageFrom(lb1)
+	t.Log(f.run(lb1, "raftvip status && raftvip history && raftvip doctor"))
+}
+
+func TestHybridGuideWithAHookThatStartsTheService(t *testing.T) {
+	f, lb1, lb2 := newHybridSite(t, "notify_master /root/start\n")
+	must(t, lb1.WriteFile("/root/start", "#!/bin/sh\nsleep 6\nsystemctl start haproxy\n", 0o755))
+	f.run(lb1, "systemctl stop haproxy && raftvip init --service haproxy --now")
+	f.waitOwner(documentedVIP, lb1)
+	f.prints(lb1, "systemctl show -P SubState haproxy", "running")
+	f.keepsServing(lb1)
+
+	f.run(lb1, "systemctl stop haproxy")
+	f.awaitPageFrom(lb2)
+	f.keepsServing(lb2)
+	f.run(lb2, "systemctl stop keepalived")
+	f.awaitPageFrom(lb1)
+}
+
+func TestHybridGuideWithAPair(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	f := newFleet(t, 3)
+	must(t, f.lab.RouteVia(f.ctx, f.lab.Client(0)))
+	f.installPatient()
+	lb1, lb2, peer := f.machines[0], f.machines[1], f.machines[2]
+	f.startNamingHAProxy()
+	f.writeHybridFiles("", peer, lb1, lb2)
+	f.found(f.machines[:2], "--service haproxy")
+	f.prints(lb1, "raftvip status", "healthy")
+	f.awaitPageFrom(lb1)
+
+	f.run(lb1, "systemctl stop haproxy")
+	f.awaitPageFrom(lb2)
+	f.keepsServing(lb2)
+	f.run(lb2, "systemctl stop haproxy")
+	f.awaitPageFrom(peer)
+	f.run(lb1, "systemctl restart raftvip") // it tests the LAN at its start
+	f.keepsServing(peer)
+	for _, m := range f.machines[:2] {
+		f.prints(m, "raftvip status", "degraded: the VRRP router 192.0.2.13 serves")
+		f.run(m, "! raftvip tiebreak show 2>&1 | grep 'neither node'")
+	}
+	f.run(lb1, "systemctl start haproxy")
+	f.awaitPageFrom(lb1)
+}
+
+// The delay has passed once during the fault, and must begin anew after it.
+func TestHybridGuideWithPreemptDelay(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
+	const delay = 4 * time.Second
+	for name, group := range map[string]string{"single instances": "", "a sync group": "vrrp_sync_group G {\ngroup {\nV\nW\n}\n}\n"} {
+		t.Run(name, func(t *testing.T) {
+			vips := []netip.Addr{vip4, vip4.Next()}
+			c := newCluster(t, setup{nodes: 1, rivals: 1, vips: vips})
+			n, k := c.Nodes[0], rivals(t, c)[0]
+			v, w := hybridV(100), hybridV(100)
+			w.Name, w.VRID, w.VIPs = "W", 52, vips[1:]
+			ours := strings.ReplaceAll(Confs(v, w), "priority 100", fmt.Sprint("priority 150\npreempt_delay ", delay.Seconds()))
+			n.Config = get[string](t)(n.WriteFile("raftvip.conf", ours+group))
+			must(t, c.Found(bounded(t, time.Minute)))
+			owner(t, c, n)
+			k.start(t, v, w)
+			run(t, n, "drain", "--force", n.Name)
+			k.owns(t, vip4)
+			time.Sleep(delay)
+			repaired := time.Now()
+			run(t, n, "undrain", n.Name)
+			for _, ip := range vips {
+				must(t, c.WaitHeldBy(bounded(t, 30*time.Second), n, ip))
+				if took := time.Since(repaired); took < delay {
+					t.Errorf("%v has returned after %v", ip, took)
+				}
+			}
+		})
+	}
+}
