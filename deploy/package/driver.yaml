@@ -18,6 +18,7 @@ contents:
     expand: true
   - src: deploy/package/lintian-overrides
     dst: /usr/share/lintian/overrides/${PROGRAM}
+    file_info: {mode: 0644}
     expand: true
     packager: deb
 rpm:

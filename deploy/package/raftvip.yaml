@@ -21,6 +21,7 @@ contents:
     expand: true
   - src: deploy/package/lintian-overrides
     dst: /usr/share/lintian/overrides/raftvip
+    file_info: {mode: 0644}
     packager: deb
   - src: ${STAGE}/etc
     dst: /etc
