@@ -47,6 +47,9 @@ func probe() error {
 	if err != nil && len(out) > 0 {
 		return errors.New(strings.TrimPrefix(strings.TrimSpace(string(out)), "error: "))
 	}
+	if errors.Is(err, unix.ENOSPC) {
+		return errors.New("a limit in /proc/sys/user forbids them")
+	}
 	if start, ok := errors.AsType[*os.PathError](err); ok {
 		return start.Err
 	}
