@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 )
 
@@ -39,7 +40,7 @@ func sudoLine(args []string) string {
 	line, plain := "sudo", regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 	for _, arg := range args {
 		if !plain.MatchString(arg) {
-			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+			arg = display.ShellQuote(arg)
 		}
 		line += " " + arg
 	}

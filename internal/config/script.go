@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config/syntax"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 func (l *loader) vrrpScript(n *syntax.Node) {
@@ -55,7 +56,7 @@ func quoteCommand(argv []string) string {
 	out := make([]string, len(argv))
 	for i, a := range argv {
 		if a == "" || strings.ContainsAny(a, " \t'\"\\") {
-			a = "'" + strings.ReplaceAll(a, "'", `'\''`) + "'"
+			a = display.ShellQuote(a)
 		}
 		out[i] = a
 	}

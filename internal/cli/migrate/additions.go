@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // What the operator has added to keepalived's unit does not apply to raftvip's. This file names it, and
@@ -212,14 +214,13 @@ func (s setting) name() string {
 
 // carryCommand returns a shell command that writes settings to carriedFile. It copies variables from their files.
 func carryCommand(settings []setting) string {
-	quote := func(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
 	var steps []string
 	section, printing := "", false
 	emit := func(line string) {
 		if !printing {
 			steps, printing = append(steps, `printf '%s\n'`), true
 		}
-		steps[len(steps)-1] += " " + quote(line)
+		steps[len(steps)-1] += " " + display.ShellQuote(line)
 	}
 	for _, s := range settings {
 		if s.section != section {
@@ -227,7 +228,7 @@ func carryCommand(settings []setting) string {
 			emit(section)
 		}
 		if s.key == "Environment" {
-			steps, printing = append(steps, fmt.Sprintf("awk 'NR==%d,NR==%d' %s", s.first, s.last, quote(s.file))), false
+			steps, printing = append(steps, fmt.Sprintf("awk 'NR==%d,NR==%d' %s", s.first, s.last, display.ShellQuote(s.file))), false
 		} else {
 			emit(s.String())
 		}
