@@ -26,6 +26,7 @@ import (
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/datafiles"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/placement"
@@ -208,7 +209,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	instances := append(placement.InstancesOf(c), placement.DefaultInstance(seed))
 	warnings, err := follow.tryNetwork(cmd, c, n.name, instances, probes, force)
 	if err != nil {
-		return err
+		return withMigrateHint(err, probes)
 	}
 	secret := pki.NewSecret()
 	if c.Raft.SecretFile != "" {
@@ -257,6 +258,18 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	fmt.Fprintf(out, "\nThen, within %s, on up to %s:\n\n    %s\n\n", display.Duration(ttl), count(uses, "other node"), join)
 	printLines(cmd.ErrOrStderr(), "warning: ", warnings)
 	return n.startService(cmd.Context(), g, data, out, cmd.ErrOrStderr())
+}
+
+// withMigrateHint replaces the hint of a refused init if this machine's keepalived manages one of the addresses.
+func withMigrateHint(err error, wanted []state.Address) error {
+	var addrs []netip.Addr
+	for _, a := range wanted {
+		addrs = append(addrs, a.Prefix.Addr())
+	}
+	if rival, _ := keepalived.Rival(findKeepalived(), addrs); rival != "" {
+		return api.WithHint(err, rival+"; to replace it while clients use the address, begin on its backup, and run: raftvip migrate --dry-run")
+	}
+	return err
 }
 
 // seedOf reads the addresses of --vip.
@@ -385,7 +398,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 		NodeID: store.NewNodeID(n.name), Name: n.name, Advertise: n.advertise, Local: advertise.Local(advertise.Linux{}, n.advertise),
 		Witness: witness || c.Raft.Witness, Origin: store.OriginJoin,
 	}
-	id.Chosen, err = advertise.Address(advertise.Linux{}, id, c, []string{address}, nil)
+	id.Chosen, err = advertise.Address(advertise.Linux{}, id, c, []string{address}, placement.FileAddresses(c))
 	test := portTest{listen: advertise.Listen(id, c), own: id.Chosen, member: address, talk: cmd.ErrOrStderr()}
 	if err := cmp.Or(test.outward(ctx), ownPort(id, c), err); err != nil {
 		return err // before the token is used up
