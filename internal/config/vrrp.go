@@ -35,6 +35,8 @@ type VRRP struct {
 	// Password is that of auth_type PASS, 1 to 8 bytes, version 2 only; empty is no
 	// authentication. Never print it.
 	Password string
+	// AHPos is the line auth_type AH, if a password goes with it. raftvip does not speak AH.
+	AHPos Pos
 	// HMAC authenticates advertisements with a trailer; nil turns that off.
 	HMAC *HMAC
 	// Source is the sender's address; invalid: the interface's own.
@@ -232,6 +234,7 @@ func (v *vrrpBlock) readAuthentication(l *loader, n *syntax.Node) {
 	l.noMore(n, 0)
 	kind := ""
 	var pass string
+	var ah Pos
 	l.statements(ctxAuthentication, n.Block, keywords{
 		{name: "auth_type", read: func(l *loader, n *syntax.Node) {
 			const allowed = "PASS"
@@ -241,7 +244,7 @@ func (v *vrrpBlock) readAuthentication(l *loader, n *syntax.Node) {
 				kind = "bad"
 			case s == "AH":
 				l.warnf(n.Pos, "auth_type AH: not supported; advertisements are sent without authentication, and peers with AH drop them: write auth_type PASS on all routers")
-				kind = "none"
+				kind, ah = s, n.Pos
 			case s != allowed:
 				l.errorf(n.Pos, "auth_type %s: must be %s", shorten(s), allowed)
 				kind = "bad"
@@ -268,7 +271,9 @@ func (v *vrrpBlock) readAuthentication(l *loader, n *syntax.Node) {
 		}},
 	})
 	switch {
-	case kind == "bad", kind == "none":
+	case kind == "AH" && pass != "":
+		v.AHPos = ah
+	case kind == "bad", kind == "AH":
 	case kind == "" && pass == "":
 		l.warnf(n.Pos, "authentication: neither auth_type nor auth_pass; there is no authentication")
 	case kind == "":

@@ -44,26 +44,30 @@ var (
 )
 
 // tellAdditions warns of the operator's settings that raftvip's unit lacks. It refuses nothing.
+// m.file is nil if the configuration has an error.
 func (m *Migration) tellAdditions(ctx context.Context) error {
 	unit, err := m.property(ctx, m.old.Unit, "FragmentPath")
 	if err != nil {
 		return err
 	}
-	dropIns, err := m.property(ctx, m.old.Unit, "DropInPaths")
+	paths, err := m.property(ctx, m.old.Unit, "DropInPaths")
 	if err != nil {
 		return err
 	}
-	added, unread := m.additions(unit, strings.Fields(dropIns))
-	for _, s := range added {
-		if s.key == "After" && strings.HasSuffix(s.value, ".service") {
-			m.earlier = append(m.earlier, s.value)
-		}
+	var dropIns, inherited []string
+	if dropIns = strings.Fields(paths); m.old.Alias {
+		dropIns, inherited = nil, dropIns
 	}
-	own, unreadOwn := m.ownSettings()
+	added, unread := m.additions(unit, dropIns)
+	own, unreadOwn := m.ownSettings(inherited)
 	if err := errors.Join(unread, unreadOwn); err != nil {
 		m.tell(notice{fmt.Sprintf("cannot compare %s with %s: %v", m.old.Unit, ownUnit, err), "compare them with: systemctl cat " + m.old.Unit + " " + ownUnit})
 	}
-	m.tell(additionNotices(m.old.Unit, added, own)...)
+	var ordering []notice
+	if hook, runs := hookAtStop(m.file); runs {
+		added, ordering = separateOrdering(m.old.Unit, hook, added, own)
+	}
+	m.tell(append(additionNotices(m.old.Unit, added, own), ordering...)...)
 	return nil
 }
 
@@ -81,9 +85,9 @@ func (m *Migration) additions(unit string, dropIns []string) (added []setting, _
 		packaged, err = m.settingsOf(originals...)
 		unread = errors.Join(unread, err)
 	}
-	// One for all services applies to raftvip anyway, and with an alias each does.
+	// One for all services applies to raftvip anyway.
 	dropIns = slices.DeleteFunc(dropIns, func(path string) bool {
-		return m.old.Alias || !isOperators(path) || filepath.Base(filepath.Dir(path)) != m.old.Unit+".d" || m.Host.Path(path) == m.override()
+		return !isOperators(path) || filepath.Base(filepath.Dir(path)) != m.old.Unit+".d" || m.Host.Path(path) == m.override()
 	})
 	inDropIns, err := m.settingsOf(dropIns...)
 	for _, s := range inForce(slices.Concat(inUnit, inDropIns)) {
@@ -98,9 +102,10 @@ func (m *Migration) additions(unit string, dropIns []string) (added []setting, _
 func isOperators(path string) bool { return strings.HasPrefix(path, "/etc/") }
 
 // ownSettings returns those of raftvip's drop-ins. They are read from the disk, because the unit may not be installed yet.
-func (m *Migration) ownSettings() ([]setting, error) {
+// inherited are keepalived's drop-ins, if raftvip takes its name.
+func (m *Migration) ownSettings(inherited []string) ([]setting, error) {
 	entries, unlisted := os.ReadDir(m.Host.Path(ownDropIns))
-	var paths []string
+	paths := slices.Clone(inherited)
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name(), ".conf") {
 			paths = append(paths, filepath.Join(ownDropIns, e.Name()))
@@ -158,8 +163,8 @@ func (s setting) matters() bool {
 func additionNotices(unit string, added, own []setting) (all []notice) {
 	otherUser := slices.ContainsFunc(added, func(s setting) bool { return s.key == "User" && s.value != "root" })
 	hasCompanion := slices.ContainsFunc(added, func(s setting) bool { return slices.Contains(companionKeys, s.key) })
-	var carried []setting
-	var lost, left []string
+	var carried, lost []setting
+	var left []string
 	for _, s := range added {
 		copied := s.forOwnUnit()
 		at := slices.IndexFunc(own, func(o setting) bool { return o.same(copied) || o.same(s) })
@@ -169,7 +174,7 @@ func additionNotices(unit string, added, own []setting) (all []notice) {
 		case at >= 0:
 			carried = append(carried, copied) // the command replaces that file
 		case portable:
-			carried, lost = append(carried, copied), append(lost, s.name())
+			carried, lost = append(carried, copied), append(lost, s)
 		case s.isDependency():
 			left = append(left, s.String())
 		case !slices.Contains(left, s.key+"="):
@@ -178,8 +183,8 @@ func additionNotices(unit string, added, own []setting) (all []notice) {
 	}
 	if len(lost) > 0 {
 		all = append(all, notice{
-			fmt.Sprintf("%s has settings that will not apply to raftvip: %s", unit, strings.Join(lost, ", ")),
-			"to apply them from raftvip's next start, run: " + carryCommand(carried),
+			fmt.Sprintf("%s has settings that will not apply to raftvip: %s", unit, listOf(lost)),
+			"to apply them from raftvip's next start, in a root shell, run: " + carryCommand(carriedFile, carried),
 		})
 	}
 	if len(left) > 0 {
@@ -212,8 +217,8 @@ func (s setting) name() string {
 	return s.String()
 }
 
-// carryCommand returns a shell command that writes settings to carriedFile. It copies variables from their files.
-func carryCommand(settings []setting) string {
+// carryCommand returns a shell command that writes settings to a drop-in of raftvip. It copies variables from their files.
+func carryCommand(dropIn string, settings []setting) string {
 	var steps []string
 	section, printing := "", false
 	emit := func(line string) {
@@ -233,5 +238,5 @@ func carryCommand(settings []setting) string {
 			emit(s.String())
 		}
 	}
-	return fmt.Sprintf("mkdir -p %s && { %s; } >%s && systemctl daemon-reload", ownDropIns, strings.Join(steps, "; "), carriedFile)
+	return fmt.Sprintf("mkdir -p %s && { %s; } >%s && systemctl daemon-reload", ownDropIns, strings.Join(steps, "; "), dropIn)
 }

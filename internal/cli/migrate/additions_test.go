@@ -119,25 +119,3 @@ func TestMissingVariableIsNamedBeforeItsCheckIsRefused(t *testing.T) {
 		wantText(t, h.talk.String(), "Environment=PORT")
 	})
 }
-
-func TestStopHookIsToldNotToWaitForAnEarlierService(t *testing.T) {
-	const override = unitDir + "/" + oldUnit + ".d/override.conf"
-	hooked := strings.Replace(instance, "lo\n", "lo\nnotify_stop /bin/true\n", 1)
-	for name, c := range map[string]struct {
-		file, after string
-		warns       bool
-	}{
-		"both":       {hooked, "haproxy.service", true},
-		"no hook":    {instance, "haproxy.service", false},
-		"no service": {hooked, "time-sync.target", false},
-	} {
-		onBackup(t, name, c.file, func(t *testing.T, h *fakeHost) {
-			h.write(override, "[Unit]\nAfter="+c.after+"\n")
-			h.properties["DropInPaths"] = override
-			testutil.Must(t, h.run(Options{DryRun: true}))
-			if said := h.talk.String(); strings.Contains(said, "systemctl --no-block") != c.warns {
-				t.Errorf("migrate says:\n%s", said)
-			}
-		})
-	}
-}

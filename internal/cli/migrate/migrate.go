@@ -47,8 +47,6 @@ type Migration struct {
 	invited invitation
 	// withOwn and separate say what configfile.MigratedPath has beside keepalived's file.
 	withOwn, separate bool
-	// earlier are the services that the operator has ordered before keepalived.
-	earlier []string
 }
 
 const goOn = `"raftvip doctor" may show the cause; repeat this command to continue, or go back with "raftvip migrate --undo"`

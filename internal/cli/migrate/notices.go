@@ -56,13 +56,7 @@ func (m *Migration) checkLosses(ctx context.Context) error {
 	m.tell(slices.Concat(timeoutNotices(m.file), deprecationNotices(m.file, present), pauseNotices(barred, m.Peer))...)
 	m.tell(keywordNotices(m.file, m.old.Checker != nil)...)
 	m.tell(m.tiebreakNotices(ctx)...)
-	stopHooks := stopHookNotices(m.file, "will run when keepalived stops", "after this command")
-	m.tell(stopHooks...)
-	// Unlike keepalived, raftvip waits for such a hook, and systemd stops those services only after raftvip.
-	if len(stopHooks) > 0 && len(m.earlier) > 0 {
-		m.tell(notice{fmt.Sprintf("with After=%s, a hook that stops such a service delays each stop of raftvip until the hook times out", strings.Join(m.earlier, " ")),
-			`write "systemctl --no-block" in that hook`})
-	}
+	m.tell(stopHookNotices(m.file, "will run when keepalived stops", "after this command")...)
 	if slices.ContainsFunc(m.Host.Keepalived(), func(p keepalived.Process) bool { return p.VRRP && p.SNMP }) {
 		m.tell(snmpNotice)
 	}
@@ -80,11 +74,33 @@ func (m *Migration) checkLosses(ctx context.Context) error {
 
 // failoverLosses returns the losses that need --force.
 func (m *Migration) failoverLosses() []notice {
-	all := m.relianceNotices()
+	all := append(ahNotices(m.file, m.old.Unit), m.relianceNotices()...)
 	if n, lost := lostFailover(m.file, m.Host.Platform()); lost {
 		all = append(all, n)
 	}
 	return all
+}
+
+// ahNotices names the lines with which keepalived authenticates by AH.
+func ahNotices(c *config.Config, unit string) []notice {
+	var lines []string
+	for _, in := range c.Instances {
+		if in.VRRP == nil || in.VRRP.AHPos.Line == 0 {
+			continue
+		}
+		if ignored := in.VRRP.Version == 3 || in.VRRP.Strict || in.VRRP.HMAC != nil; !ignored {
+			lines = append(lines, in.VRRP.AHPos.String())
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	// Two keepalived daemons with different types do not hear each other either, so the backup is stopped meanwhile.
+	return []notice{{
+		loss: strings.Join(lines, ", ") + ": raftvip does not support auth_type AH, so it would not hear keepalived, and both machines would become master",
+		fix: fmt.Sprintf(`write "auth_type PASS" on both machines, which sends the password in clear; then run "systemctl stop %[1]s" on the backup, `+
+			`"systemctl reload %[1]s" on the master, and "systemctl start %[1]s" on the backup; or accept two masters with --force`, unit),
+	}}
 }
 
 // stopHookNotices names the hooks that keepalived runs when it stops. Nothing in a migration undoes them.

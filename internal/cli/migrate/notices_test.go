@@ -180,3 +180,45 @@ func TestHooksThatTheSwapRunsAreNamed(t *testing.T) {
 		})
 	}
 }
+
+func TestAHIsRefusedWhereKeepalivedUsesIt(t *testing.T) {
+	const ah = "authentication {\nauth_type AH\nauth_pass lab\n}\n"
+	with := func(lines string) string { return strings.Replace(instance, "lo\n", "lo\n"+lines, 1) }
+	onBackup(t, "in use", with(ah), func(t *testing.T, h *fakeHost) {
+		testutil.Must(t, h.run(Options{DryRun: true}))
+		wantText(t, h.talk.String(), "both machines would become master")
+		for _, o := range []Options{{}, joining} {
+			wantError(t, h.run(o), "keepalived.conf:4:", "auth_type PASS", "--force")
+			h.wantSteps()
+			h.wantFiles()
+		}
+		if testutil.Must(t, h.run(Options{Force: true})); !h.invited().Force {
+			t.Errorf("the next machine would refuse the printed line:\n%s", &h.out)
+		}
+	})
+	for name, file := range map[string]string{
+		"version 3":   with(ah + "version 3\n"),
+		"IPv6":        strings.Replace(with(ah), virtualIP.String(), "2001:db8::10/64", 1),
+		"strict":      with(ah + "strict_mode\n"),
+		"no password": with("authentication {\nauth_type AH\n}\n"),
+	} {
+		onBackup(t, name, file, func(t *testing.T, h *fakeHost) { testutil.Must(t, h.run(Options{})) })
+	}
+}
+
+func TestServiceThatOnlyKeepalivedStartsIsNamed(t *testing.T) {
+	for _, c := range []struct{ tie, fileState, command string }{
+		{"Requires", "disabled", "enable app.service"},
+		{"BindsTo", "static", "add-wants multi-user.target app.service"},
+		{"Requires", "enabled", ""},
+		{"PartOf", "disabled", ""},
+	} {
+		onBackup(t, c.tie+" "+c.fileState, instance, func(t *testing.T, h *fakeHost) {
+			h.properties[c.tie], h.properties["UnitFileState"] = "app.service", c.fileState
+			wantError(t, h.run(Options{}), "is tied to app.service")
+			if _, got, _ := strings.Cut(h.talk.String(), "run: systemctl "); strings.TrimSpace(got) != c.command {
+				t.Errorf("migrate says:\n%s", &h.talk)
+			}
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,21 +40,9 @@ func (m *Migration) survey(ctx context.Context) error {
 		return err
 	}
 	m.old = service{Unit: p.Unit, File: p.File, Enabled: enabled == "enabled", Alias: m.KeepName, PIDFile: p.PIDFile, KeepsAddresses: p.KeepsAddresses}
-	// This comes first, because the file or a check can fail for lack of a variable.
-	if err := m.tellAdditions(ctx); err != nil {
-		return err
-	}
-	if path := m.Host.Path(configfile.DefaultConfigPath); exists(path) {
-		own, _, err := configfile.Settings{ConfigPath: path}.LoadConfig()
-		if err != nil {
-			return err
-		}
-		// raftvip's file may be a copy of keepalived's, which would define each instance twice.
-		if m.withOwn = len(own.Instances) == 0; !m.withOwn {
-			fmt.Fprintf(m.Progress, "warning: %s has instances of its own, and will not be read any more\n", path)
-		}
-	}
-	if err := m.load(m.conf()); err != nil {
+	invalid := m.readFiles()
+	// The additions come before that error, because the file can fail for lack of a variable.
+	if err := cmp.Or(m.tellAdditions(ctx), invalid); err != nil {
 		return err
 	}
 	if err := m.chooseOwnership(); err != nil {
@@ -69,6 +58,21 @@ func (m *Migration) survey(ctx context.Context) error {
 		return err
 	}
 	return m.checkTies(ctx)
+}
+
+// readFiles loads keepalived's file together with raftvip's own.
+func (m *Migration) readFiles() error {
+	if path := m.Host.Path(configfile.DefaultConfigPath); exists(path) {
+		own, _, err := configfile.Settings{ConfigPath: path}.LoadConfig()
+		if err != nil {
+			return err
+		}
+		// raftvip's file may be a copy of keepalived's, which would define each instance twice.
+		if m.withOwn = len(own.Instances) == 0; !m.withOwn {
+			fmt.Fprintf(m.Progress, "warning: %s has instances of its own, and will not be read any more\n", path)
+		}
+	}
+	return m.load(m.conf())
 }
 
 // load reads the configuration as the daemon will.
@@ -175,7 +179,8 @@ func (m *Migration) printPlan() {
 		fmt.Fprintf(m.Out, "One machine will own all %d instances, unless %s says ownership separate.\n", n, configfile.DefaultConfigPath)
 	}
 	if s.Alias {
-		fmt.Fprintf(m.Out, "Upgrading the package of %s will restart raftvip, and removing it will stop raftvip. Delete %s first.\n", s.Unit, m.override())
+		fmt.Fprintf(m.Out, "Upgrading the package of %s will restart raftvip, and removing it will stop raftvip.\n", s.Unit)
+		fmt.Fprintf(m.Out, "Before you remove that package, in a root shell, run: rm %s && systemctl daemon-reload\n", m.override())
 	} else {
 		fmt.Fprintf(m.Out, "Scripts that stop or reload %s to move an address must name raftvip instead.\n", s.Unit)
 	}

@@ -34,6 +34,11 @@ func (m *Migration) checkTies(ctx context.Context) error {
 				continue
 			}
 			fmt.Fprintf(m.Progress, "warning: "+tie.effect+"\n", unit, m.old.Unit)
+			if starts := tie.property == "Requires" || tie.property == "BindsTo"; starts {
+				if err := m.tellIfNotEnabled(ctx, unit); err != nil {
+					return err
+				}
+			}
 			tied = append(tied, unit)
 			active, err := m.property(ctx, unit, "ActiveState")
 			if err != nil {
@@ -50,4 +55,21 @@ func (m *Migration) checkTies(ctx context.Context) error {
 	slices.Sort(tied)
 	return state.Refuse(state.CodeSilences, fmt.Sprintf("remove those dependencies (see: systemctl cat %s %s), or repeat with --force", m.old.Unit, tied[0]),
 		"%s is tied to %s; nothing was changed", m.old.Unit, strings.Join(slices.Compact(tied), ", "))
+}
+
+// tellIfNotEnabled warns of a service that may start at boot only because keepalived needs it.
+func (m *Migration) tellIfNotEnabled(ctx context.Context, unit string) error {
+	fileState, err := m.property(ctx, unit, "UnitFileState")
+	if err != nil || fileState == "enabled" {
+		return err
+	}
+	enable := "enable"
+	if fileState == "static" { // without an [Install] section, enable does nothing
+		enable = "add-wants multi-user.target"
+	}
+	m.tell(notice{
+		fmt.Sprintf("%s starts %s at boot, and raftvip will not", m.old.Unit, unit),
+		fmt.Sprintf("to enable that service, run: systemctl %s %s", enable, unit),
+	})
+	return nil
 }
