@@ -78,10 +78,8 @@ func voters(j *judge) {
 	case tolerates > 0:
 	case why != "":
 		j.Add(lastMajority, "", "the cluster survives no further loss: %s", why)
-	case c.Voters == 1 && j.Config.Migrating:
-		j.Add(oneVoter, "", "%sthe migration is half done", j.besideVRRP()).Fix = "to print the line for the next machine, run: raftvip migrate"
 	case c.Voters == 1:
-		j.Add(oneVoter, "", "%sthis cluster has one voter and cannot survive its failure", j.besideVRRP())
+		j.judgeOnlyVoter()
 	case c.Voters == 2 && j.Tiebreak == nil:
 		j.Add(twoVoters, "", "this cluster has two voters, and survives a failure only if both can own addresses and have a tie-breaker")
 	default:
@@ -91,6 +89,22 @@ func voters(j *judge) {
 		if 0 < g.Voters && g.Voters < c.Voters {
 			j.Add(groupLacksVoters, "", "group %s has only %d of %d voters so far; it tolerates fewer failures", g.Name, g.Voters, c.Voters).Groups = []string{g.Name}
 		}
+	}
+}
+
+// judgeOnlyVoter judges a cluster whose addresses only a VRRP peer could take over.
+func (j *judge) judgeOnlyVoter() {
+	routers, allHybrid := j.hybridRouters()
+	switch {
+	case j.Config.Migrating:
+		j.Add(oneVoter, "", "%sthe migration is half done", j.besideVRRP()).Fix = "to print the line for the next machine, run: raftvip migrate"
+	case !allHybrid || slices.ContainsFunc(routers, lacksPeer):
+		p := j.Add(oneVoter, "", "%sthis cluster has one voter and cannot survive its failure", j.besideVRRP())
+		if allHybrid && len(j.Nodes) == 1 {
+			p.Fix = `check that the VRRP peer runs; this node hears it only as master, see docs/hybrid.md "Status"`
+		}
+	case slices.ContainsFunc(routers, func(v api.VirtualRouter) bool { return v.Up }):
+		j.Add(vrrpBackupUnknown, "", "VRRP does not show whether a backup would take over from %s", j.Node.Name)
 	}
 }
 

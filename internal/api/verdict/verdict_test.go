@@ -108,6 +108,9 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 			s.Cluster, s.Config.Migrating, s.VRRP = api.Cluster{Leader: "lb1", Voters: 1}, true, []api.VirtualRouter{v}
 		}
 	}
+	alone := func(v api.VirtualRouter) func(status) {
+		return all(migrating(v), func(s status) { s.Config.Migrating, s.Nodes = false, s.Nodes[:1] })
+	}
 	selecting := func(s status) { term(s, 0).SelectsOwner, term(s, 1).SelectsOwner = true, true }
 	nobody := func(s status) { s.Groups[0].Owner = "" }
 	unknown := func(s status) { s.Groups[0].Owner, s.Groups[0].Unknown = "", true }
@@ -219,6 +222,13 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"one-voter", 0, "degraded: the VRRP router 192.0.2.2 serves 192.0.2.10, and lb1 would take over", migrating(api.VirtualRouter{Master: peer, Entitled: true})},
 		{"one-voter", 0, "degraded: lb1 serves 192.0.2.10, and VRRP does not show whether", migrating(api.VirtualRouter{Up: true, Priority: 150, LastMaster: peer})},
 		{"one-voter", 0, "degraded: lb1 serves 192.0.2.10, and the preferred VRRP router 192.0.2.2 has fallen silent", migrating(api.VirtualRouter{Up: true, Priority: 50, LastMaster: peer})},
+		{"", 0, "healthy: the VRRP router 192.0.2.2 serves 192.0.2.10", alone(api.VirtualRouter{Master: peer, Entitled: true})},
+		{"vrrp-backup-unknown", 0, well, alone(api.VirtualRouter{Up: true, Priority: 150, LastMaster: peer})},
+		{"owner-service-down vrrp-backup-unknown", 0, "outage", all(alone(api.VirtualRouter{Up: true, Priority: 1, LastMaster: peer}), dead)},
+		{"one-voter", 0, "degraded", alone(api.VirtualRouter{Up: true, Priority: 150})},
+		{"one-voter", 0, "degraded", all(alone(api.VirtualRouter{Master: peer}), addressWithoutVRRP)},
+		{"one-voter", 0, "degraded: lb1 serves 192.0.2.10, and the VRRP router 192.0.2.2 has resigned",
+			alone(api.VirtualRouter{Up: true, Priority: 150, LastMaster: peer, LastMasterLost: true})},
 		{"service-down", 0, "degraded: the VRRP router 192.0.2.2 serves 192.0.2.10; service haproxy is down on lb1", all(peerServes, dead)},
 		{"service-down", 0, "degraded: a VRRP router serves", all(dead, func(s status) { s.Node.Name, s.Groups[0].Nodes[0].VRRPBackupOf = "w", []string{"web"} })},
 		{"owner-service-down", 0, "outage", all(dead, func(s status) { s.Node.Name = "w" })},

@@ -57,22 +57,49 @@ func (j *judge) keepalivedMayServe(all []api.Address) bool {
 	return j.Cluster.Voters == 1 && j.Config.Migrating && !slices.ContainsFunc(all, wouldHear)
 }
 
+// hybridRouters returns this node's hybrid instances, and reports whether they have all addresses of the cluster.
+func (j *judge) hybridRouters() (routers []api.VirtualRouter, complete bool) {
+	hybrid := make(map[string]bool)
+	for _, v := range j.VRRP {
+		if v.Mode == "hybrid" {
+			routers, hybrid[v.Instance] = append(routers, v), true
+		}
+	}
+	hasOthers := func(g api.Group) bool {
+		return slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return !hybrid[a.Instance] })
+	}
+	return routers, len(routers) > 0 && !slices.ContainsFunc(j.Groups, hasOthers)
+}
+
+// lacksPeer reports whether an instance has no sign of another working router.
+func lacksPeer(v api.VirtualRouter) bool {
+	if !v.Up {
+		return v.Master == nil
+	}
+	return v.LastMaster == nil || v.LastMasterLost || missesPreferred(v)
+}
+
+// missesPreferred reports whether a master knows a router that should have preempted it. With priority 1
+// it is only waiting for that, because its service is down.
+func missesPreferred(v api.VirtualRouter) bool {
+	return v.Up && v.Priority > 1 && v.LastMaster != nil && v.LastMaster.Priority > v.Priority
+}
+
 // besideVRRP says who serves a single member's hybrid instances, and what VRRP shows of a successor. The result is the
 // first clause of a problem, or "".
 func (j *judge) besideVRRP() string {
 	some := func(holds func(api.VirtualRouter) bool) int {
 		return slices.IndexFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Mode == "hybrid" && holds(v) })
 	}
-	// A backup sends nothing. But a router with a higher priority would be the master, unless it has nopreempt.
-	silent := some(func(v api.VirtualRouter) bool {
-		return v.Up && v.LastMaster != nil && v.LastMaster.Priority > v.Priority
-	})
+	silent, lost := some(missesPreferred), some(func(v api.VirtualRouter) bool { return v.Up && v.LastMasterLost })
 	switch {
 	case slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Owner == "" }): // a worse problem says that
 	case some(func(v api.VirtualRouter) bool { return !v.Up && v.Master == nil }) >= 0:
 		return "this node is still a VRRP backup, and follows no master; "
 	case silent >= 0:
 		return fmt.Sprintf("%s, and the preferred VRRP router %s has fallen silent, so it may not take over; ", j.serving(), j.VRRP[silent].LastMaster.Address)
+	case lost >= 0:
+		return fmt.Sprintf("%s, and the VRRP router %s has resigned or fallen silent, so it may not take over; ", j.serving(), j.VRRP[lost].LastMaster.Address)
 	case some(func(v api.VirtualRouter) bool { return v.Up }) >= 0:
 		return j.serving() + ", and VRRP does not show whether a backup would take over; "
 	case some(func(v api.VirtualRouter) bool { return v.Entitled }) >= 0:

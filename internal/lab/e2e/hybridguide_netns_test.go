@@ -65,17 +65,17 @@ func newHybridSite(t *testing.T, lines string) (f *fleet, lb1, lb2 *netlab.Machi
 }
 
 func TestHybridGuide(t *testing.T) {
-	const verdict = "raftvip status | head -1"
 	f, lb1, lb2 := newHybridSite(t, "")
 	g := f.guide("docs/hybrid.md")
 	g.next()
 	f.awaitPageFrom(lb1)
+	f.prints(lb1, "raftvip status", "healthy: lb1 serves")
 	f.run(lb1, "systemctl stop haproxy && sleep 0.5 && systemctl start haproxy")
 	f.keepsServing(lb1)
 
 	g.next()
 	f.awaitPageFrom(lb2)
-	f.prints(lb1, verdict, "degraded: the VRRP router 192.0.2.12 serves 192.0.2.10; service haproxy is down on lb1")
+	f.prints(lb1, "raftvip status", "degraded: the VRRP router 192.0.2.12 serves 192.0.2.10; service haproxy is down on lb1")
 	g.next()
 	f.keepsServing(lb2)
 	f.awaitPageFrom(lb1)
@@ -85,7 +85,30 @@ func TestHybridGuide(t *testing.T) {
 	f.awaitPageFrom(lb2)
 	g.next()
 	f.awaitPageFrom(lb1)
-	t.Log(f.run(lb1, "raftvip status && raftvip history && raftvip doctor"))
+	f.prints(lb1, "raftvip status", "healthy: lb1 serves")
+	f.prints(lb1, "raftvip status", "VRRP does not show whether a backup would take over")
+}
+
+// With nopreempt, the priorities do not show why the node is master.
+func TestHybridGuideStatusFollowsThePeer(t *testing.T) {
+	f, lb1, lb2 := newHybridSite(t, "nopreempt\n")
+	f.run(lb1, "raftvip init --now")
+	const follows = "healthy: the VRRP router 192.0.2.12 serves"
+	f.prints(lb1, "raftvip status", follows)
+	for _, peer := range []struct{ leaves, returns string }{
+		{"systemctl stop keepalived", "systemctl start keepalived"},
+		{"ip link set eth0 down", "ip link set eth0 up"},
+	} {
+		f.run(lb2, peer.leaves)
+		f.awaitPageFrom(lb1)
+		f.run(lb2, peer.returns)
+		f.keepsServing(lb1)
+		f.prints(lb1, "raftvip status", "degraded: lb1 serves 192.0.2.10, and the VRRP router 192.0.2.12 has resigned or fallen silent")
+		f.run(lb1, "raftvip drain lb1 --force")
+		f.awaitPageFrom(lb2)
+		f.run(lb1, "raftvip undrain lb1")
+		f.prints(lb1, "raftvip status", follows)
+	}
 }
 
 func TestHybridGuideWithAHookThatStartsTheService(t *testing.T) {
@@ -156,6 +179,9 @@ func TestHybridGuideWithPreemptDelay(t *testing.T) {
 				if took := time.Since(repaired); took < delay {
 					t.Errorf("%v has returned after %v", ip, took)
 				}
+			}
+			if text := run(t, n, "status"); !strings.HasPrefix(text, "healthy") {
+				t.Errorf("after a preemption: %s", text)
 			}
 		})
 	}

@@ -133,7 +133,7 @@ func (w *week) judging(c siteCase, harmless bool, step func()) {
 	truth := w.watchTruth(w.daemons(), w.destinations())
 	defer truth.stop()
 	truth.unwatched = w.kind.furtherAddresses()
-	truth.harmless = harmless && w.kind.migrates == "" // the operator has to finish a migration
+	truth.harmless = harmless && w.kind.migrates == "" // a migration is half done, or the node may not have heard its peer
 	if w.unitOf(w.first) == "keepalived" {
 		truth.blindFor(untrackedFault, 0, steadyFor) // raftvip has no check on that machine
 	}
