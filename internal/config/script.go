@@ -146,7 +146,8 @@ func (l *loader) userAndGroup(n *syntax.Node) (user, group string) {
 	user = args[0].Text
 	if l.opt.LookupUser != nil {
 		if _, err := l.opt.LookupUser(user); err != nil {
-			l.absentf(n.Pos, func() []string { return l.needing("") }, "%s %s: no such user", n.Keyword(), shorten(user))
+			l.absentf(n.Pos, func() []string { return l.needing("") },
+				"%s %s: no such user in /etc/passwd; for a user from LDAP, write its numbers: %[1]s UID GID", n.Keyword(), shorten(user))
 		}
 	}
 	if len(args) > 1 {
@@ -157,6 +158,7 @@ func (l *loader) userAndGroup(n *syntax.Node) (user, group string) {
 			}
 		}
 	}
+	l.warnIfGroupNeeded(n.Pos, n.Keyword(), user, group)
 	return user, group
 }
 
