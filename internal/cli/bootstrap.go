@@ -458,7 +458,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	if !id.Witness {
 		fmt.Fprint(cmd.ErrOrStderr(), offerKeepalivedFile(os.DirFS("/"), c, n.now))
 	}
-	warnOfOtherLAN(cmd.ErrOrStderr(), id, c, got.Nodes)
+	warnOfLayout(cmd.ErrOrStderr(), id, c, got)
 	paired := voters == 2 && !slices.ContainsFunc(got.Nodes, func(m state.NodeRecord) bool { return m.Witness })
 	if text := server.SurvivalWarning(voters); text != "" && !paired {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)

@@ -5,9 +5,11 @@ import (
 	"io"
 	"slices"
 
+	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/placement"
 )
@@ -26,20 +28,37 @@ func preferMembersLAN(id store.Identity, c *config.Config, members []state.NodeR
 	return beside
 }
 
-// warnOfOtherLAN tells the operator of a node that has joined if the cluster now depends on two LANs.
-func warnOfOtherLAN(talk io.Writer, id store.Identity, c *config.Config, members []state.NodeRecord) {
-	others := slices.DeleteFunc(slices.Clone(members), func(m state.NodeRecord) bool { return m.ID == id.NodeID })
+// warnOfLayout tells the operator of a node that has joined if one LAN or one cable can now cost the service.
+func warnOfLayout(talk io.Writer, id store.Identity, c *config.Config, got cluster.JoinAnswer) {
+	others := slices.DeleteFunc(slices.Clone(got.Nodes), func(m state.NodeRecord) bool { return m.ID == id.NodeID })
 	lans, err := advertise.OtherLANs(advertise.Linux{}, id.Chosen, others, placement.FileAddresses(c))
 	if err != nil {
 		fmt.Fprintln(talk, "warning: the members' LANs were not compared:", err)
 	}
+	if w, found := otherLANWarning(id, others, lans); found {
+		got.Warnings = append(got.Warnings, w)
+	}
+	for _, w := range got.Warnings {
+		fmt.Fprintf(talk, "warning: %s\nhint: %s\n", display.Line(w.Text), display.Line(w.Hint))
+	}
+}
+
+func otherLANWarning(id store.Identity, others []state.NodeRecord, lans []advertise.OtherLAN) (w cluster.JoinWarning, found bool) {
 	// With direct links, this node has another address for each member.
 	onOneLAN := len(lans) == len(others) && !slices.ContainsFunc(lans, func(l advertise.OtherLAN) bool { return l.Own != lans[0].Own })
 	if len(lans) == 0 || !onOneLAN {
-		return
+		return w, false
 	}
-	fmt.Fprintf(talk, "warning: %s (%s) and %s (%s) advertise addresses on different LANs, so a failover may fail while either LAN is down\n",
-		others[0].Name, others[0].Address, id.Name, id.Chosen)
-	fmt.Fprintf(talk, "hint: let all nodes advertise on one LAN, if possible that of the clients; to move this node, allow raftvip's port "+
-		"at %s, write \"advertise %[1]s\" in its raft block, and reload it\n", lans[0].Own)
+	member, own := others[0], lans[0].Own
+	// Under Vagrant, each machine has the same address behind a NAT of its own.
+	if theirs, _ := state.AddressIP(member.Address); theirs == own {
+		w.Text = fmt.Sprintf("%s advertises %s, which is an address of this machine too, so this node cannot reach it there", member.Name, own)
+		w.Hint = fmt.Sprintf(`in the raft block of %s, write "advertise" and its address on the LAN of %s; then run there: raftvip reload`, member.Name, id.Chosen)
+		return w, true
+	}
+	w.Text = fmt.Sprintf("%s (%s) and %s (%s) advertise addresses on different LANs, so a failover may fail while either LAN is down",
+		member.Name, member.Address, id.Name, id.Chosen)
+	w.Hint = fmt.Sprintf(`let all nodes advertise on one LAN (docs/cards.md); to move this node, allow raftvip's port `+
+		`at %s, write "advertise %[1]s" in its raft block, and reload it`, own)
+	return w, true
 }

@@ -1,0 +1,24 @@
+package cli
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/node/advertise"
+)
+
+func TestHintOfAJoinOnAnotherLAN(t *testing.T) {
+	founder := []state.NodeRecord{{Name: "lb1", Address: "10.0.2.15:7355"}}
+	for own, want := range map[string]string{
+		"10.0.2.16": `write "advertise 10.0.2.16" in its raft block`,
+		"10.0.2.15": `in the raft block of lb1, write "advertise" and its address on the LAN of 192.168.56.12`, // as under Vagrant
+	} {
+		w, _ := otherLANWarning(store.Identity{Name: "lb2", Chosen: "192.168.56.12:7355"}, founder, []advertise.OtherLAN{{Own: netip.MustParseAddr(own)}})
+		if !strings.Contains(w.Hint, want) {
+			t.Errorf("with the address %s: %+v", own, w)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package survey
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+
+	"github.com/prometheus/procfs"
+	"github.com/vishvananda/netlink"
+
+	"github.com/raftvip/raftvip/internal/sys/netcard"
+)
+
+// Linux is the real Host.
+type Linux struct{}
+
+func (Linux) CardsOf(link int) ([]int, error) { return netcard.Below(link) }
+
+func (Linux) RouteTo(addr netip.Addr) (link int, source netip.Addr, err error) {
+	routes, err := netlink.RouteGet(addr.AsSlice())
+	if err != nil {
+		return 0, source, fmt.Errorf("look up the route to %s: %w", addr, err)
+	}
+	for _, r := range routes {
+		source, _ = netip.AddrFromSlice(r.Src) // zero if the route has none
+		link = r.LinkIndex
+	}
+	return link, source.Unmap(), nil
+}
+
+// Resolve returns the address that a connection would try first.
+func (Linux) Resolve(ctx context.Context, host string) (netip.Addr, error) {
+	all, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	if err != nil || len(all) == 0 {
+		return netip.Addr{}, err
+	}
+	return all[0].Unmap(), nil
+}
+
+// ShareServer does not touch the share, which may hang.
+func (Linux) ShareServer(dir string) (netip.Addr, error) {
+	mounts, err := procfs.GetMounts()
+	if err != nil {
+		return netip.Addr{}, fmt.Errorf("list the mounts: %w", err)
+	}
+	return shareServer(mounts, dir), nil
+}
+
+// shareServer reads the option in which NFS and SMB name their server. A later mount covers an earlier one.
+func shareServer(mounts []*procfs.MountInfo, dir string) (server netip.Addr) {
+	longest := 0
+	for _, m := range mounts {
+		if strings.HasPrefix(dir+"/", m.MountPoint+"/") && len(m.MountPoint) >= longest {
+			longest = len(m.MountPoint)
+			server, _ = netip.ParseAddr(m.SuperOptions["addr"]) // zero for other file systems
+		}
+	}
+	return server
+}
