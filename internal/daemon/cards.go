@@ -7,6 +7,7 @@ import (
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/node/cards"
+	"github.com/raftvip/raftvip/internal/node/cards/survey"
 	"github.com/raftvip/raftvip/internal/pair/lan"
 )
 
@@ -14,7 +15,7 @@ import (
 func (d *Daemon) openCards() {
 	if d.env.Machine.Platform() == "" {
 		network := cmp.Or[lan.Network](d.env.Tiebreak.Network, lan.Kernel{})
-		d.cards = &cards.Surveyor{Host: d.env.Cards, DefaultGateway: network.DefaultGateway, Log: d.log}
+		d.cards = &survey.Surveyor{Host: d.env.Cards, DefaultGateway: network.DefaultGateway, Log: d.log}
 	}
 }
 
@@ -22,9 +23,11 @@ func (d *Daemon) surveyCards(ctx context.Context) cards.Report {
 	if d.cards == nil {
 		return cards.Report{}
 	}
-	n := cards.Node{ID: d.node.Self().NodeID, Cluster: d.node.Known(), File: d.file.Config(), Links: d.links()}
+	n := survey.Node{ID: d.node.Self().NodeID, Cluster: d.node.Known(), File: d.file.Config(), Links: d.links()}
 	for _, t := range d.runners.All() {
-		n.Placed = append(n.Placed, d.resolver.Placements(t.ID)...)
+		for _, p := range d.resolver.Placements(t.ID) {
+			n.Placed = append(n.Placed, survey.Placed{Addr: p.Address.Prefix.Addr(), Link: p.Carrier()})
+		}
 	}
 	return d.cards.Survey(ctx, n)
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
 	"github.com/raftvip/raftvip/internal/dataplane"
 	"github.com/raftvip/raftvip/internal/node/advertise"
-	"github.com/raftvip/raftvip/internal/node/cards"
+	"github.com/raftvip/raftvip/internal/node/cards/survey"
 	"github.com/raftvip/raftvip/internal/node/clientpath"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/knock"
@@ -68,7 +68,7 @@ type Daemon struct {
 	knocker     *knock.Knocker       // likewise
 	services    *service.Tracker     // likewise
 	clientPath  *clientpath.Watcher  // likewise
-	cards       *cards.Surveyor      // likewise, and in a cloud
+	cards       *survey.Surveyor     // likewise, and in a cloud
 
 	// inputs is notified when something changes that ownership is decided from, and snapshots when
 	// anything changes that a snapshot shows. Each part subscribes itself.

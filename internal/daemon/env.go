@@ -15,7 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/advertise"
-	"github.com/raftvip/raftvip/internal/node/cards"
+	"github.com/raftvip/raftvip/internal/node/cards/survey"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/node/knock"
@@ -39,7 +39,7 @@ type Env struct {
 	Units     service.Manager
 	Sockets   service.Sockets
 	Knocks    knock.Network
-	Cards     cards.Host
+	Cards     survey.Host
 	// ShuttingDown, which may be nil, reports whether the whole machine is stopping.
 	ShuttingDown func(context.Context) bool
 
@@ -75,7 +75,7 @@ func Linux(log *slog.Logger) Env {
 	return Env{
 		Log: log, Machine: linux{machine.NewPoller()}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{Child: doctor.NewChild()},
 		Service: systemd.Socket{}, Units: service.Systemd{}, Sockets: &tcpport.Diag{}, Knocks: knock.Linux{},
-		Cards: cards.Linux{}, ShuttingDown: systemctl.ShuttingDown,
+		Cards: survey.Linux{}, ShuttingDown: systemctl.ShuttingDown,
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package cards finds the layouts of a node's network cards in which one cable or switch port can cost the service.
-// It reads the kernel's routes, and sends no probe. Its findings are only reported.
+// It is pure, and its findings are only reported.
 //
 // Nearly all such outages have one cause: the owner loses its peer, and keeps its majority over another card.
 package cards
@@ -9,50 +9,51 @@ import (
 	"slices"
 )
 
-// A way is an interface over which this node reaches something.
-type way struct {
-	link string
-	// cards are the indexes of the cards below the interface. A tunnel or an unknown route has none.
-	cards []int
-	// own is this node's address there, or zero.
-	own netip.Addr
+// A Way is an interface over which this node reaches something.
+type Way struct {
+	Link string
+	// Cards are the indexes of the cards below the interface. A tunnel or an unknown route has none.
+	Cards []int
+	// Own is this node's address there, or zero.
+	Own netip.Addr
 }
 
-func (w way) sharesCard(other way) bool {
-	return slices.ContainsFunc(w.cards, func(card int) bool { return slices.Contains(other.cards, card) })
+func (w Way) sharesCard(other Way) bool {
+	return slices.ContainsFunc(w.Cards, func(card int) bool { return slices.Contains(other.Cards, card) })
 }
 
 // avoids reports whether w is known to use no card of the others.
-func (w way) avoids(others ...way) bool {
-	mayShare := func(other way) bool { return len(other.cards) == 0 || w.sharesCard(other) }
-	return len(w.cards) > 0 && !slices.ContainsFunc(others, mayShare)
+func (w Way) avoids(others ...Way) bool {
+	mayShare := func(other Way) bool { return len(other.Cards) == 0 || w.sharesCard(other) }
+	return len(w.Cards) > 0 && !slices.ContainsFunc(others, mayShare)
 }
 
-// A role is what a voter can do.
-type role int
+// A Role is what a voter can do.
+type Role int
 
+// The roles.
 const (
-	peerRole role = iota // it can own
-	witnessRole
-	registerRole
+	Peer Role = iota // it can own
+	Witness
+	Register
 )
 
-// A voter is another member, or the register.
-type voter struct {
-	way
-	name string
-	role role
+// A Voter is another member, or the register.
+type Voter struct {
+	Way
+	Name string
+	Role Role
 }
 
-// A layout is what one node knows of its cards.
-type layout struct {
-	// clients have the virtual addresses, and gateways are those of them with a gateway.
-	clients, gateways []way
-	voters            []voter
-	// byLAN is set in a pair whose tie-breaker is the LAN.
-	byLAN bool
-	// ranks is set if a check can make the owner hand over, and bars if one can put it into FAULT.
-	ranks, bars bool
+// A Layout is what one node knows of its cards.
+type Layout struct {
+	// Clients have the virtual addresses, and Gateways are those of them with a gateway.
+	Clients, Gateways []Way
+	Voters            []Voter
+	// ByLAN is set in a pair whose tie-breaker is the LAN.
+	ByLAN bool
+	// Ranks is set if a check can make the owner hand over, and Bars if one can put it into FAULT.
+	Ranks, Bars bool
 }
 
 // A Kind is a way in which one card costs the service. It travels in health reports.
@@ -75,7 +76,7 @@ type Risk struct {
 	Clients string `json:"clients"`
 	Other   string `json:"other"`
 	// Voter names a voter that would have to move behind Clients, or is "".
-	Voter string `json:"voter,omitempty"`
+	Voter string `json:"Voter,omitempty"`
 	// Advertise is an address of the node that would make the layout sound, or zero.
 	Advertise netip.Addr `json:"advertise,omitzero"`
 }
@@ -87,8 +88,9 @@ type Report struct {
 	BesideThirdVote netip.Addr `json:"beside_third_vote,omitzero"`
 }
 
-func (l layout) judge() (r Report) {
-	if len(l.clients) == 0 || len(l.peers()) == 0 {
+// Judge finds the risks of a layout.
+func (l Layout) Judge() (r Report) {
+	if len(l.Clients) == 0 || len(l.peers()) == 0 {
 		return r
 	}
 	for _, find := range []func() (Risk, bool){l.splitVotes, l.backends, l.unwatched} {
@@ -96,73 +98,73 @@ func (l layout) judge() (r Report) {
 			r.Risks = append(r.Risks, risk)
 		}
 	}
-	if third := l.where(func(v voter) bool { return v.role != peerRole && v.avoids(l.clients...) }); len(third) > 0 {
-		r.BesideThirdVote = third[0].own
+	if third := l.where(func(v Voter) bool { return v.Role != Peer && v.avoids(l.Clients...) }); len(third) > 0 {
+		r.BesideThirdVote = third[0].Own
 	}
 	return r
 }
 
-func (l layout) where(holds func(voter) bool) []voter {
-	return slices.DeleteFunc(slices.Clone(l.voters), func(v voter) bool { return !holds(v) })
+func (l Layout) where(holds func(Voter) bool) []Voter {
+	return slices.DeleteFunc(slices.Clone(l.Voters), func(v Voter) bool { return !holds(v) })
 }
 
-func (l layout) peers() []voter { return l.where(func(v voter) bool { return v.role == peerRole }) }
+func (l Layout) peers() []Voter { return l.where(func(v Voter) bool { return v.Role == Peer }) }
 
 // isMajority reports whether this node and some voters are one.
-func (l layout) isMajority(others []voter) bool { return 2*(1+len(others)) > 1+len(l.voters) }
+func (l Layout) isMajority(others []Voter) bool { return 2*(1+len(others)) > 1+len(l.Voters) }
 
-func (l layout) splitVotes() (Risk, bool) {
-	for _, clients := range l.clients {
-		losesPeer := slices.ContainsFunc(l.peers(), func(v voter) bool { return v.sharesCard(clients) })
+func (l Layout) splitVotes() (Risk, bool) {
+	for _, clients := range l.Clients {
+		losesPeer := slices.ContainsFunc(l.peers(), func(v Voter) bool { return v.sharesCard(clients) })
 		// A router reaches a distant voter only over its outside card, and its heartbeats must watch the inside one.
-		kept := l.where(func(v voter) bool { return v.avoids(clients) && v.avoids(l.gateways...) })
+		kept := l.where(func(v Voter) bool { return v.avoids(clients) && v.avoids(l.Gateways...) })
 		if !losesPeer || !l.isMajority(kept) {
 			continue
 		}
-		risk := Risk{Kind: SplitVotes, Clients: clients.link, Other: kept[0].link, Voter: kept[0].name}
-		if staysWatched := slices.ContainsFunc(l.gateways, clients.sharesCard); staysWatched {
-			risk.Advertise = kept[0].own
+		risk := Risk{Kind: SplitVotes, Clients: clients.Link, Other: kept[0].Link, Voter: kept[0].Name}
+		if staysWatched := slices.ContainsFunc(l.Gateways, clients.sharesCard); staysWatched {
+			risk.Advertise = kept[0].Own
 		}
 		return risk, true
 	}
 	return Risk{}, false
 }
 
-func (l layout) backends() (Risk, bool) {
-	heartbeats := l.peers()[0].way
-	if keepsPeer := slices.ContainsFunc(l.peers(), func(v voter) bool { return !v.sharesCard(heartbeats) }); keepsPeer {
+func (l Layout) backends() (Risk, bool) {
+	heartbeats := l.peers()[0].Way
+	if keepsPeer := slices.ContainsFunc(l.peers(), func(v Voter) bool { return !v.sharesCard(heartbeats) }); keepsPeer {
 		return Risk{}, false
 	}
-	kept := l.where(func(v voter) bool { return v.avoids(heartbeats) })
-	staysOwner := l.byLAN || l.isMajority(kept)
+	kept := l.where(func(v Voter) bool { return v.avoids(heartbeats) })
+	staysOwner := l.ByLAN || l.isMajority(kept)
 	// An owner in FAULT gives way over the LAN or a witness, but keeps the register's vote.
-	keepsRegister := slices.ContainsFunc(kept, func(v voter) bool { return v.role == registerRole })
-	if stuck := l.ranks || l.bars && keepsRegister; !stuck || !staysOwner {
+	keepsRegister := slices.ContainsFunc(kept, func(v Voter) bool { return v.Role == Register })
+	if stuck := l.Ranks || l.Bars && keepsRegister; !stuck || !staysOwner {
 		return Risk{}, false
 	}
 	return l.offClientsCard(Backends)
 }
 
-func (l layout) unwatched() (Risk, bool) {
+func (l Layout) unwatched() (Risk, bool) {
 	// The heartbeats can watch only one card.
-	onOneCard := !slices.ContainsFunc(l.clients, func(w way) bool { return !w.sharesCard(l.clients[0]) })
-	if len(l.gateways) > 0 || !onOneCard {
+	onOneCard := !slices.ContainsFunc(l.Clients, func(w Way) bool { return !w.sharesCard(l.Clients[0]) })
+	if len(l.Gateways) > 0 || !onOneCard {
 		return Risk{}, false
 	}
 	return l.offClientsCard(Unwatched)
 }
 
 // offClientsCard returns a risk if all heartbeats avoid the clients' cards, although the node has an address there.
-func (l layout) offClientsCard(kind Kind) (Risk, bool) {
-	at := slices.IndexFunc(l.clients, func(w way) bool { return w.own.IsValid() })
-	if at < 0 || slices.ContainsFunc(l.peers(), func(v voter) bool { return !v.avoids(l.clients...) }) {
+func (l Layout) offClientsCard(kind Kind) (Risk, bool) {
+	at := slices.IndexFunc(l.Clients, func(w Way) bool { return w.Own.IsValid() })
+	if at < 0 || slices.ContainsFunc(l.peers(), func(v Voter) bool { return !v.avoids(l.Clients...) }) {
 		return Risk{}, false
 	}
-	clients := l.clients[at]
-	risk := Risk{Kind: kind, Clients: clients.link, Other: l.peers()[0].link, Advertise: clients.own}
+	clients := l.Clients[at]
+	risk := Risk{Kind: kind, Clients: clients.Link, Other: l.peers()[0].Link, Advertise: clients.Own}
 	// Heartbeats that move without the third vote would split the votes.
-	if left := l.where(func(v voter) bool { return v.role != peerRole && !v.sharesCard(clients) }); len(left) > 0 {
-		risk.Voter = left[0].name
+	if left := l.where(func(v Voter) bool { return v.Role != Peer && !v.sharesCard(clients) }); len(left) > 0 {
+		risk.Voter = left[0].Name
 	}
 	return risk, true
 }

@@ -275,6 +275,7 @@ func TestOnlyOwnerImportsBothLeaseAndAddresses(t *testing.T) {
 		"internal/lab/cmd/sim",         // test code: runs whole daemons
 		"internal/lab/differential",    // test code: the same
 		"internal/testutil/daemontest", // test code: the same
+		"internal/daemon/twocards",     // test code: the same
 	}
 	for _, p := range list(t) {
 		if among(p.path, exempt) {
@@ -333,7 +334,7 @@ func TestInternalPackagesHaveOnlyListedImporters(t *testing.T) {
 		"internal/node/health": {[]string{"internal/server", "internal/server/outage", "internal/daemon/grouprunner", "internal/daemon", "internal/witness", "internal/node/knock"},
 			"hints are advice: they reach the owner as what the policy makes of them"},
 		"internal/dataplane/loopback": {[]string{"internal/daemon/grouprunner", "internal/cli"}, "its addresses answer without a lease"},
-		"internal/placement":          {[]string{"internal/dataplane", "internal/dataplane/loopback", "internal/node/configfile", "internal/vrrp", "internal/daemon/grouprunner", "internal/daemon/member", "internal/daemon/reporting", "internal/server", "internal/daemon", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
+		"internal/placement":          {[]string{"internal/dataplane", "internal/dataplane/loopback", "internal/node/configfile", "internal/vrrp", "internal/daemon/grouprunner", "internal/daemon/member", "internal/daemon/reporting", "internal/server", "internal/daemon", "internal/daemon/twocards", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
 		"internal/vrrp":               {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon"}, "the owner asks for consent, and does not know whose"},
 		"internal/dataplane":          {[]string{"internal/daemon/grouprunner", "internal/daemon", "internal/cli"}, "whoever holds the kernel can put an address on it"},
 		"internal/hook":               {[]string{"internal/daemon/reporting", "internal/monitor/dump"}, "observers are given what is, in one place"},

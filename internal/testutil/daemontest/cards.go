@@ -21,7 +21,7 @@ func (m *Machine) AddSecondCard(ip netip.Addr) {
 	m.secondIP, m.w.Net.firstIPs[ip] = ip, m.IP
 }
 
-// cardHost is the cards.Host of a machine. Its default route uses Link.
+// cardHost is the survey.Host of a machine. Its default route uses Link.
 type cardHost struct{ *process }
 
 func (h cardHost) RouteTo(addr netip.Addr) (link int, source netip.Addr, err error) {
