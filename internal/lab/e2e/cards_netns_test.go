@@ -1,0 +1,249 @@
+//go:build nightly
+
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+// A cardSite is two web servers with two cards each. The clients and the gateway are behind eth0, and
+// the backend is behind eth1, on the third machine.
+type cardSite struct {
+	*testPair
+	third *Node
+	// joinTalk is what join has told the operator of the second node.
+	joinTalk string
+}
+
+// newCardSite follows the quick start, on the given LAN.
+func newCardSite(t *testing.T, advertised netlab.Network, gateway bool, initArgs ...string) *cardSite {
+	p := newPair(t, pairSetup{gateway: gateway, cable: true, spare: 1, unjudged: !gateway})
+	s := &cardSite{testPair: p, third: p.spare[0]}
+	s.serveHTTP(s.third.Host, func() error { return nil })
+	for _, n := range []*Node{s.a, s.b, s.third} {
+		get[string](t)(n.WriteFile("raftvip.conf", "raft {\n}\n"))
+	}
+	for _, n := range s.Nodes {
+		s.serveHTTP(n.Host, func() error { return getOnce(s.third.Host.Addr4(netlab.Peer)) })
+	}
+	run(t, s.a, append([]string{"init", "--name", s.a.Name, "--vip", vip4.String() + "/24", "--advertise", s.a.Host.Addr4(advertised).String()}, initArgs...)...)
+	must(t, s.a.Start())
+	must(t, s.a.WaitServing(bounded(t, time.Minute)))
+	s.joinTalk = s.join(s.b, advertised)
+	s.settled("lan", s.a)
+	return s
+}
+
+func (s *cardSite) serveHTTP(h *netlab.Host, backend func() error) {
+	server := &httptest.Server{Config: &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		if h.Do(backend) != nil {
+			panic(http.ErrAbortHandler)
+		}
+	})}}
+	must(s.t, h.Do(func() (err error) { server.Listener, err = net.Listen("tcp4", ":80"); return err }))
+	server.Start()
+	s.t.Cleanup(server.Close)
+}
+
+func (s *cardSite) join(n *Node, on netlab.Network, args ...string) (talk string) {
+	ticket := get[Ticket](s.t)(TicketFrom(run(s.t, s.a, "token", "create")))
+	args = append([]string{"join", s.a.Host.Addr4(on).String(), "--token", ticket.Token, "--name", n.Name, "--advertise", n.Host.Addr4(on).String()}, args...)
+	talk = get[Result](s.t)(n.Must(s.t.Context(), args...)).Stderr
+	must(s.t, n.Start())
+	return talk
+}
+
+func (s *cardSite) addWitness(on netlab.Network) (talk string) {
+	talk = s.join(s.third, on, "--witness")
+	s.await(s.a, "three voters", func(st api.Status) bool { return st.Cluster.Reachable == 3 && st.Health.State == api.Healthy })
+	return talk
+}
+
+func (s *cardSite) addRegisterBehindEth1() (out string) {
+	needRegisterDriver(s.t)
+	sshd := get[*netlab.SSHD](s.t)(s.Lab.StartSSHD(s.t.Context(), s.third.Host))
+	for _, n := range s.Nodes {
+		exec1(s.t, n.Host, "ip", "route", "add", s.third.Host.Addr4(netlab.Front).String(), "via", s.third.Host.Addr4(netlab.Peer).String())
+		s.addToRaft(n, fmt.Sprintf("register {\n key %s\n known_hosts %s\n}", sshd.Key, sshd.KnownHosts))
+		run(s.t, n, "reload")
+	}
+	out = run(s.t, s.a, "tiebreak", "set", sshd.Location)
+	s.settled("register", s.a)
+	return out
+}
+
+func (s *cardSite) saysOnce(out, text string) {
+	s.t.Helper()
+	if s.t.Log(out); strings.Count(out, text) != 1 {
+		s.t.Errorf("want %q once", text)
+	}
+}
+
+// awaitOutput repeats a command on the first node, whatever its exit code. It returns the output without line breaks.
+func (s *cardSite) awaitOutput(command, text string, wanted bool) (out string) {
+	s.t.Helper()
+	netlab.MustWait(s.t, time.Minute, fmt.Sprintf("%q in %s to be %v", text, command, wanted), func() error {
+		r, err := s.a.Run(s.t.Context(), command)
+		if out = strings.Join(strings.Fields(r.Stdout+r.Stderr), " "); err == nil && strings.Contains(out, text) != wanted {
+			return fmt.Errorf("it prints:\n%s", r)
+		}
+		return err
+	})
+	return out
+}
+
+// followAdvertiseHint makes the change that a command advises, and restarts both daemons. The first node then owns.
+func (s *cardSite) followAdvertiseHint(command string) {
+	hint := s.awaitOutput(command, `" on `+s.a.Name+`, "advertise`, true)
+	s.t.Log(hint)
+	s.costs("the hint", 2*time.Second, func() {
+		for _, m := range regexp.MustCompile(`"(advertise \S+)" on (\w+)`).FindAllStringSubmatch(hint, 2) {
+			s.addToRaft(s.Node(m[2]), m[1])
+			run(s.t, s.Node(m[2]), "reload")
+		}
+		s.awaitOutput("doctor", "docs/cards.md", false)
+	})
+	for _, n := range s.Nodes {
+		s.costs("a restart", 2*time.Second, func() {
+			s.stop(n)
+			must(s.t, n.Start())
+			s.await(n, "health", func(st api.Status) bool { return st.Health.State == api.Healthy })
+		})
+	}
+}
+
+// costs judges what a client sees during an event, and for a while after it.
+func (s *cardSite) costs(what string, limit time.Duration, event func()) {
+	s.t.Helper()
+	r := get[Requests](s.t)(RequestDuring(s.Lab.Client(0), vip4, 50*time.Millisecond, func() error {
+		event()
+		time.Sleep(limit + 2*time.Second)
+		return nil
+	}))
+	within(s.t, what, r.Gap, limit, 0)
+}
+
+func (s *cardSite) survives(fault func(*netlab.Host, ...netlab.Network) error, on netlab.Network) {
+	s.t.Helper()
+	owner := get[*netlab.Host](s.t)(s.Lab.Owner(vip4))
+	s.costs("the fault", 10*time.Second, func() { must(s.t, fault(owner, on)) })
+}
+
+const splitVotes = "a fault of the cable or switch port of eth0"
+
+func TestCardsWitnessRelays(t *testing.T) {
+	s := newCardSite(t, netlab.Front, true)
+	s.addWitness(netlab.Peer)
+	s.survives(s.Lab.LinkDown, netlab.Front)
+}
+
+func TestCardsHintBesideAWitness(t *testing.T) {
+	s := newCardSite(t, netlab.Front, true)
+	s.saysOnce(s.joinTalk+s.addWitness(netlab.Peer), splitVotes)
+	s.followAdvertiseHint("status")
+	s.survives(s.Lab.Isolate, netlab.Front)
+}
+
+func TestCardsHintMovesTheWitness(t *testing.T) {
+	s := newCardSite(t, netlab.Front, true)
+	s.addWitness(netlab.Peer)
+	s.awaitOutput("status", "give "+s.third.Name+" an address that the nodes reach over eth0", true)
+	s.addToRaft(s.third, "advertise "+s.third.Host.Addr4(netlab.Front).String())
+	run(t, s.third, "reload")
+	s.awaitOutput("status", splitVotes, false)
+	s.survives(s.Lab.Isolate, netlab.Front)
+}
+
+func TestCardsHintBesideARegister(t *testing.T) {
+	s := newCardSite(t, netlab.Front, true)
+	s.saysOnce(s.addRegisterBehindEth1(), splitVotes)
+	s.followAdvertiseHint("status")
+	s.survives(s.Lab.Isolate, netlab.Front)
+}
+
+func TestCardsHintAboutTheBackends(t *testing.T) {
+	s := newCardSite(t, netlab.Peer, true, "--check", "http://127.0.0.1/")
+	s.saysOnce(s.joinTalk, "if the backends are behind eth1")
+	s.followAdvertiseHint("doctor")
+	s.survives(s.Lab.LinkDown, netlab.Peer)
+}
+
+func TestCardsHintAboutAnUnwatchedPort(t *testing.T) {
+	s := newCardSite(t, netlab.Peer, false)
+	s.saysOnce(s.joinTalk, "a dead switch port of eth0")
+	s.followAdvertiseHint("doctor")
+	s.survives(s.Lab.Isolate, netlab.Front)
+}
+
+func TestCardsRemedyBesideAWitness(t *testing.T) {
+	s := newCardSite(t, netlab.Front, true)
+	s.addWitness(netlab.Peer)
+	must(t, s.Lab.Isolate(s.a.Host, netlab.Front))
+	s.stopOwnerAsAdvised()
+}
+
+func TestCardsRemedyForAFirewallThatDropsAll(t *testing.T) {
+	s := newCardSite(t, netlab.Front, true)
+	exec1(t, s.a.Host, "iptables", "-A", "INPUT", "-j", "DROP")
+	s.stopOwnerAsAdvised()
+}
+
+func (s *cardSite) stopOwnerAsAdvised() {
+	s.t.Log(s.awaitOutput("status", "clients get no answer, run on "+s.a.Name+": systemctl stop raftvip", true))
+	s.costs("the remedy", 10*time.Second, func() { s.stop(s.a) })
+}
+
+func (s *cardSite) tellAddressesOnEth1() {
+	run(s.t, s.a, "node", "peers", s.b.Host.Addr4(netlab.Peer).String())
+	run(s.t, s.b, "node", "peers", s.a.Host.Addr4(netlab.Peer).String())
+}
+
+func TestCardsRemedyBesideARegister(t *testing.T) {
+	s := newCardSite(t, netlab.Front, true)
+	s.addRegisterBehindEth1()
+	must(t, s.Lab.Isolate(s.a.Host, netlab.Front))
+	t.Log(s.awaitOutput("status", "raftvip node peers", true))
+	s.costs("the remedy", 20*time.Second, s.tellAddressesOnEth1)
+}
+
+func TestCardsPreferredNodeWithADeadPort(t *testing.T) {
+	s := newCardSite(t, netlab.Front, true, "--prefer", "n1")
+	s.addWitness(netlab.Front)
+	s.tellAddressesOnEth1()
+	s.serves(s.a)
+	s.costs("the dead port", 10*time.Second, func() {
+		must(t, s.Lab.Isolate(s.a.Host, netlab.Front))
+		time.Sleep(20 * time.Second)
+	})
+}
+
+// NetworkManager removes the addresses of both nodes while their switch restarts.
+func TestCardsConnectionsLeaveASubstitute(t *testing.T) {
+	s := newCardSite(t, netlab.Front, true)
+	for _, n := range s.Nodes {
+		must(t, s.Lab.LinkDown(n.Host, netlab.Front))
+		exec1(t, n.Host, "ip", "address", "flush", "dev", "eth0", "scope", "global")
+	}
+	s.tellAddressesOnEth1()
+	time.Sleep(10 * time.Second)
+	must(t, s.Lab.CutBoth(s.a.Host, s.b.Host, netlab.Front)) // the ports forward later than they get a carrier
+	for _, n := range s.Nodes {
+		must(t, s.Lab.LinkUp(n.Host, netlab.Front))
+		exec1(t, n.Host, "ip", "address", "add", n.Host.Addr4(netlab.Front).String()+"/24", "dev", "eth0")
+		s.routeVia(n, s.Lab.Client(0))
+	}
+	time.Sleep(15 * time.Second)
+	must(t, s.Lab.Heal())
+	time.Sleep(10 * time.Second)
+	s.costs("the cable", 2*time.Second, func() { must(t, s.Lab.LinkDown(get[*netlab.Host](t)(s.Lab.Owner(vip4)), netlab.Front)) })
+}
