@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"io/fs"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +15,13 @@ import (
 )
 
 var errNeedsRoot = errors.New("not permitted: this command must run as root")
+
+func requireRoot() error {
+	if os.Geteuid() != 0 {
+		return errNeedsRoot
+	}
+	return nil
+}
 
 // withSudo replaces the hint of an error that root would not have got. args is the command line of another user.
 func withSudo(err error, args []string) error {
