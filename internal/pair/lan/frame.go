@@ -1,6 +1,7 @@
 package lan
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
 
+	"github.com/raftvip/raftvip/internal/sys/inetsum"
 	"github.com/raftvip/raftvip/internal/sys/neighbor"
 )
 
@@ -86,14 +88,8 @@ func (p ipPacket) frame(to, from net.HardwareAddr, header [6]byte, payload []byt
 	return etherFrame(to, from, ethernet.EtherTypeIPv4, ip, body)
 }
 
-// checksum is that of RFC 1071. It is never 0, which UDP reads as "none".
-func checksum(b []byte) uint16 {
-	var sum uint32
-	for i, octet := range b {
-		sum += uint32(octet) << (8 * (1 - i%2))
-	}
-	return math.MaxUint16 - uint16(sum%math.MaxUint16)
-}
+// checksum is never 0, which UDP reads as "none".
+func checksum(b []byte) uint16 { return cmp.Or(inetsum.Of(b), math.MaxUint16) }
 
 // unwrap returns where a frame of this kind has its advertisement, and how it came. The tag rejects anything else.
 func unwrap(frame []byte, kind Kind) ([]byte, path) {

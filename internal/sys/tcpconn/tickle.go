@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/inetsum"
 )
 
 const (
@@ -95,23 +97,11 @@ func segment(f Flow, seq uint32, flags byte) []byte {
 	binary.BigEndian.PutUint32(tcp[4:], seq)
 	tcp[12], tcp[13] = tcpSize/4<<4, flags
 	binary.BigEndian.PutUint16(tcp[14:], window)
-	binary.BigEndian.PutUint16(tcp[16:], checksum(slices.Concat(addresses, []byte{0, unix.IPPROTO_TCP, 0, tcpSize}, tcp)))
+	binary.BigEndian.PutUint16(tcp[16:], inetsum.Of(slices.Concat(addresses, []byte{0, unix.IPPROTO_TCP, 0, tcpSize}, tcp)))
 	if f.Local.Addr().Is6() {
 		return slices.Concat([]byte{6 << 4, 5: tcpSize, unix.IPPROTO_TCP, ttl}, addresses, tcp)
 	}
 	ip := append([]byte{0x45, 3: 20 + tcpSize, 8: ttl, unix.IPPROTO_TCP, 11: 0}, addresses...)
-	binary.BigEndian.PutUint16(ip[10:], checksum(ip))
+	binary.BigEndian.PutUint16(ip[10:], inetsum.Of(ip))
 	return append(ip, tcp...)
-}
-
-// checksum is the Internet checksum (RFC 1071) of an even number of bytes.
-func checksum(b []byte) uint16 {
-	var sum uint32
-	for word := range slices.Chunk(b, 2) {
-		sum += uint32(binary.BigEndian.Uint16(word))
-	}
-	for sum > 0xffff {
-		sum = sum>>16 + sum&0xffff
-	}
-	return ^uint16(sum)
 }
