@@ -54,40 +54,58 @@ func (k *Keeper) planAddress(p *holdingPlan, h *Holding, e *entry) (postponed bo
 	v, form := k.view(e, h.valid)
 	s := k.stepFor(p, e, v)
 	stuck := e.retry.deleteFailures > 0
+	j := job{e: e, step: s, target: v.target, form: form}
 	if s.requeue {
-		pause := requeuePause
-		if v.reform {
-			pause = reformPause
-		}
-		if p.waits(e.kernel.requeuedAt, pause) {
-			s.requeue = false
-		} else {
-			p.jobs = append(p.jobs, job{e: e, step: s, target: v.target, form: form})
-		}
+		j.step.requeue = p.planRequeue(j, v)
 	}
-	bringsUp := s.add || s.adopt
-	silences := s.guard || len(s.remove) > 0
-	if bringsUp || silences {
+	if s.bringsUp() || s.silences() {
 		if p.backsOff(e, s, stuck) {
 			return true
 		}
-		if p.jobs == nil {
-			p.jobs = make([]job, 0, len(h.entries))
-		}
-		target := v.target
-		if s.borrow {
-			target = linkAddr{link: v.link.Index, prefix: v.foreign}
-		}
-		p.jobs = append(p.jobs, job{e: e, step: s, target: target, form: form})
+		p.planChange(h, j, v)
 	}
-	jobSetsState := bringsUp || s.borrow
-	if !jobSetsState && !stuck { // a stuck address stays StateRemoving
-		p.changed = e.setState(s.state, s.why, p.now) || p.changed
-		if s.state != StatePresent && !silences {
-			e.retry.succeeded() // there is nothing left to try
-		}
+	if !stuck { // a stuck address stays StateRemoving
+		p.settleState(e, s)
 	}
 	return false
+}
+
+func (s step) bringsUp() bool { return s.add || s.adopt }
+func (s step) silences() bool { return s.guard || len(s.remove) > 0 }
+
+// planRequeue plans the job that requeues an address, unless the last one was too recent.
+func (p *holdingPlan) planRequeue(j job, v view) (planned bool) {
+	pause := requeuePause
+	if v.reform {
+		pause = reformPause
+	}
+	if p.waits(j.e.kernel.requeuedAt, pause) {
+		return false
+	}
+	p.jobs = append(p.jobs, j)
+	return true
+}
+
+// planChange plans the job that brings an address up or silences it.
+func (p *holdingPlan) planChange(h *Holding, j job, v view) {
+	if p.jobs == nil {
+		p.jobs = make([]job, 0, len(h.entries))
+	}
+	if j.step.borrow {
+		j.target = linkAddr{link: v.link.Index, prefix: v.foreign}
+	}
+	p.jobs = append(p.jobs, j)
+}
+
+// settleState gives an address the state of its step, unless the result of a job will set the state.
+func (p *holdingPlan) settleState(e *entry, s step) {
+	if s.bringsUp() || s.borrow {
+		return
+	}
+	p.changed = e.setState(s.state, s.why, p.now) || p.changed
+	if s.state != StatePresent && !s.silences() {
+		e.retry.succeeded() // there is nothing left to try
+	}
 }
 
 // stepFor is decide, corrected for what other software has done to the address.
