@@ -13,8 +13,8 @@ func ExcuseUnlisted(nodes []Node) []Node {
 	}
 	var reporting []Node
 	for _, n := range nodes {
-		if n.Self = true; n.ReportAge <= MaxReportAge { // only the leader knows the connections, and all nodes must agree
-			reporting = append(reporting, n)
+		if n.ReportAge <= MaxReportAge {
+			reporting = append(reporting, n.assumeReachable())
 		}
 	}
 	order := ranked(reporting, "")
@@ -29,6 +29,13 @@ func ExcuseUnlisted(nodes []Node) []Node {
 		excused[i] = n.excused()
 	}
 	return excused
+}
+
+// assumeReachable returns the node as one that could be handed leadership. Only the leader knows whether that is so,
+// and all nodes must reach the same result.
+func (n Node) assumeReachable() Node {
+	n.Voter, n.Connected, n.CaughtUp = true, true, true
+	return n
 }
 
 // excused returns the node without the addresses that its file lacks, unless none would be left.

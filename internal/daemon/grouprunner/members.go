@@ -38,7 +38,8 @@ func (m *members) State() *state.State {
 		return m.joined
 	}
 	before := m.joined
-	if m.of, m.own, m.ignores = s, own, undrained; undrained {
+	m.of, m.own, m.ignores = s, own, undrained
+	if undrained {
 		// The command fails only for a node that is no member, which has no drain.
 		if next, err := s.Apply(state.Command{Drain: &state.DrainCommand{NodeID: m.Self().NodeID}}, s.Version); err == nil {
 			s = next

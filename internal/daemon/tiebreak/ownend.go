@@ -17,7 +17,7 @@ import (
 // ownEnd remembers this node's end of the way to its peer. It is not stored, so a restart ends a node's holding back.
 type ownEnd struct {
 	mu  sync.Mutex
-	end cloud.End
+	end cloud.LocalEndpoint
 	// examined is the index of the last interface that Env.IsCard has judged, and isCard the result.
 	examined int
 	isCard   bool
@@ -25,7 +25,7 @@ type ownEnd struct {
 
 // followOwnEnd updates the end, and returns it. A lost end stays while it explains the peer's silence,
 // although the node may advertise a substitute by then.
-func (s *Service) followOwnEnd() cloud.End {
+func (s *Service) followOwnEnd() cloud.LocalEndpoint {
 	groups := s.keeper.Vote().Groups()
 	o := &s.ownEnd
 	o.mu.Lock()
@@ -40,9 +40,9 @@ func (s *Service) followOwnEnd() cloud.End {
 			return o.end
 		}
 	}
-	o.end = cloud.End{}
+	o.end = cloud.LocalEndpoint{}
 	if addr, link, found := s.towardsPeer(links); found && s.isCardLocked(link) {
-		o.end = cloud.End{Addr: addr, Link: link.Name}
+		o.end = cloud.LocalEndpoint{Addr: addr, Link: link.Name}
 	}
 	return o.end
 }
@@ -111,7 +111,7 @@ func (s *Service) roleInCloud(group string) cloud.Role {
 }
 
 // describeLoss says what has happened to a lost end.
-func describeLoss(e cloud.End, peer string) string {
+func describeLoss(e cloud.LocalEndpoint, peer string) string {
 	if e.Lost {
 		return fmt.Sprintf("its interface %s towards %s is down or has lost %s", e.Link, peer, e.Addr)
 	}

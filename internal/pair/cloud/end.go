@@ -9,13 +9,13 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// reconnectWithin is how long a live peer gets to be heard again after this node's End has returned.
+// reconnectWithin is how long a live peer gets to be heard again after this node's LocalEndpoint has returned.
 // Routes, neighbour entries and connections come back later than the link.
 const reconnectWithin = 15 * time.Second
 
-// An End is this node's end of the way to its peer: an address that it has had on a running network card.
+// A LocalEndpoint is this node's end of the way to its peer: an address that it has had on a running network card.
 // The zero value is never lost. Its methods have no effects.
-type End struct {
+type LocalEndpoint struct {
 	Addr netip.Addr
 	Link string
 	// Lost means that no running interface has the address now.
@@ -35,7 +35,7 @@ func RunningLink(links []vip.Link, addr netip.Addr) (vip.Link, bool) {
 }
 
 // See takes the machine's present interfaces.
-func (e End) See(now time.Duration, links []vip.Link) End {
+func (e LocalEndpoint) See(now time.Duration, links []vip.Link) LocalEndpoint {
 	switch _, works := RunningLink(links, e.Addr); {
 	case !e.Addr.IsValid():
 	case !works && !e.Lost:
@@ -46,9 +46,9 @@ func (e End) See(now time.Duration, links []vip.Link) End {
 	return e
 }
 
-// Explains reports whether the loss of the End explains the peer's silence. It does not if this process has never heard
+// Explains reports whether the loss of the LocalEndpoint explains the peer's silence. It does not if this process has never heard
 // a leader, or has heard the peer on another way since.
-func (e End) Explains(now time.Duration, v pair.View) bool {
+func (e LocalEndpoint) Explains(now time.Duration, v pair.View) bool {
 	heardSince := now-v.Silence > e.lostAt+v.Pace
 	return (e.Lost || now < e.doubtUntil) && v.Leader != "" && !heardSince
 }

@@ -33,11 +33,11 @@ func TestEndExplainsTheSilence(t *testing.T) {
 			"the same, after a heartbeat":   {down, up, time.Minute, time.Minute + 2*time.Second, false},
 		} {
 			v := pair.View{Leader: "peer", Silence: tt.asked - tt.heard, Pace: pace}
-			end := End{Addr: prefix.Addr()}.See(lostAt, tt.first).See(lostAt+time.Minute, tt.second)
+			end := LocalEndpoint{Addr: prefix.Addr()}.See(lostAt, tt.first).See(lostAt+time.Minute, tt.second)
 			if got := end.Explains(lostAt+tt.asked, v); got != tt.want {
 				t.Errorf("%s, %s: got %v", own, name, got)
 			}
-			if (End{}).See(lostAt, tt.first).Explains(lostAt+tt.asked, v) {
+			if (LocalEndpoint{}).See(lostAt, tt.first).Explains(lostAt+tt.asked, v) {
 				t.Errorf("%s: an end that the node never had explains the silence", name)
 			}
 			if v.Leader = ""; end.Explains(lostAt+tt.asked, v) {

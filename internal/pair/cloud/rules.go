@@ -14,7 +14,7 @@ type Role struct {
 	Empty, Owning, Fit, Useless bool
 	// WorseFor is how long the operator's check has failed on this node, if it passed in the peer's last report.
 	WorseFor time.Duration
-	// EndLost is End.Explains: this node is probably the one that is cut off.
+	// EndLost is LocalEndpoint.Explains: this node is probably the one that is cut off.
 	EndLost bool
 	// Here, Outdated, Unseen, MayAsk, Vacant and Lost are those of schedule.Observation.
 	Here, Outdated, Unseen, MayAsk, Vacant, Lost bool
