@@ -217,6 +217,9 @@ func (w *week) awaitSteady(lasts time.Duration) (gap time.Duration, failure erro
 
 // awaitRest waits until the site could lose any machine.
 func (w *week) awaitRest() {
+	if w.kind.staysHybrid {
+		w.awaitOwner(w.named(w.kind.migrates)) // it preempts only 10 s after a start of its service
+	}
 	if len(w.daemons()) < len(w.pair) {
 		time.Sleep(steadyFor) // keepalived cannot be asked
 		return
