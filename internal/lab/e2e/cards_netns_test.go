@@ -26,8 +26,9 @@ type cardSite struct {
 }
 
 // newCardSite follows the quick start, on the given LAN.
-func newCardSite(t *testing.T, advertised netlab.Network, gateway bool, initArgs ...string) *cardSite {
-	p := newPair(t, pairSetup{gateway: gateway, cable: true, spare: 1, unjudged: !gateway})
+func newCardSite(t *testing.T, advertised netlab.Network, lan pairSetup, initArgs ...string) *cardSite {
+	lan.cable, lan.spare = true, 1
+	p := newPair(t, lan)
 	s := &cardSite{testPair: p, third: p.spare[0]}
 	s.serveHTTP(s.third.Host, func() error { return nil })
 	for _, n := range []*Node{s.a, s.b, s.third} {
@@ -126,6 +127,7 @@ func (s *cardSite) followAdvertiseHint(command string) {
 func (s *cardSite) costs(what string, limit time.Duration, event func()) {
 	s.t.Helper()
 	r := get[Requests](s.t)(RequestDuring(s.Lab.Client(0), vip4, 50*time.Millisecond, func() error {
+		time.Sleep(200 * time.Millisecond) // requests that wait for the client's first ARP reply would hide a gap
 		event()
 		time.Sleep(limit + 2*time.Second)
 		return nil
@@ -142,20 +144,20 @@ func (s *cardSite) survives(fault func(*netlab.Host, ...netlab.Network) error, o
 const splitVotes = "a fault of the cable or switch port of eth0"
 
 func TestCardsWitnessRelays(t *testing.T) {
-	s := newCardSite(t, netlab.Front, true)
+	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
 	s.addWitness(netlab.Peer)
 	s.survives(s.Lab.LinkDown, netlab.Front)
 }
 
 func TestCardsHintBesideAWitness(t *testing.T) {
-	s := newCardSite(t, netlab.Front, true)
+	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
 	s.saysOnce(s.joinTalk+s.addWitness(netlab.Peer), splitVotes)
 	s.followAdvertiseHint("status")
 	s.survives(s.Lab.Isolate, netlab.Front)
 }
 
 func TestCardsHintMovesTheWitness(t *testing.T) {
-	s := newCardSite(t, netlab.Front, true)
+	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
 	s.addWitness(netlab.Peer)
 	s.awaitOutput("status", "give "+s.third.Name+" an address that the nodes reach over eth0", true)
 	s.addToRaft(s.third, "advertise "+s.third.Host.Addr4(netlab.Front).String())
@@ -165,35 +167,35 @@ func TestCardsHintMovesTheWitness(t *testing.T) {
 }
 
 func TestCardsHintBesideARegister(t *testing.T) {
-	s := newCardSite(t, netlab.Front, true)
+	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
 	s.saysOnce(s.addRegisterBehindEth1(), splitVotes)
 	s.followAdvertiseHint("status")
 	s.survives(s.Lab.Isolate, netlab.Front)
 }
 
 func TestCardsHintAboutTheBackends(t *testing.T) {
-	s := newCardSite(t, netlab.Peer, true, "--check", "http://127.0.0.1/")
+	s := newCardSite(t, netlab.Peer, pairSetup{gateway: true}, "--check", "http://127.0.0.1/")
 	s.saysOnce(s.joinTalk, "if the backends are behind eth1")
 	s.followAdvertiseHint("doctor")
 	s.survives(s.Lab.LinkDown, netlab.Peer)
 }
 
 func TestCardsHintAboutAnUnwatchedPort(t *testing.T) {
-	s := newCardSite(t, netlab.Peer, false)
+	s := newCardSite(t, netlab.Peer, pairSetup{unjudged: true}) // without a gateway, a node that is cut off keeps the address
 	s.saysOnce(s.joinTalk, "a dead switch port of eth0")
 	s.followAdvertiseHint("doctor")
 	s.survives(s.Lab.Isolate, netlab.Front)
 }
 
 func TestCardsRemedyBesideAWitness(t *testing.T) {
-	s := newCardSite(t, netlab.Front, true)
+	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
 	s.addWitness(netlab.Peer)
 	must(t, s.Lab.Isolate(s.a.Host, netlab.Front))
 	s.stopOwnerAsAdvised()
 }
 
 func TestCardsRemedyForAFirewallThatDropsAll(t *testing.T) {
-	s := newCardSite(t, netlab.Front, true)
+	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
 	exec1(t, s.a.Host, "iptables", "-A", "INPUT", "-j", "DROP")
 	s.stopOwnerAsAdvised()
 }
@@ -209,7 +211,7 @@ func (s *cardSite) tellAddressesOnEth1() {
 }
 
 func TestCardsRemedyBesideARegister(t *testing.T) {
-	s := newCardSite(t, netlab.Front, true)
+	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
 	s.addRegisterBehindEth1()
 	must(t, s.Lab.Isolate(s.a.Host, netlab.Front))
 	t.Log(s.awaitOutput("status", "raftvip node peers", true))
@@ -217,7 +219,7 @@ func TestCardsRemedyBesideARegister(t *testing.T) {
 }
 
 func TestCardsPreferredNodeWithADeadPort(t *testing.T) {
-	s := newCardSite(t, netlab.Front, true, "--prefer", "n1")
+	s := newCardSite(t, netlab.Front, pairSetup{gateway: true}, "--prefer", "n1")
 	s.addWitness(netlab.Front)
 	s.tellAddressesOnEth1()
 	s.serves(s.a)
@@ -229,21 +231,31 @@ func TestCardsPreferredNodeWithADeadPort(t *testing.T) {
 
 // NetworkManager removes the addresses of both nodes while their switch restarts.
 func TestCardsConnectionsLeaveASubstitute(t *testing.T) {
-	s := newCardSite(t, netlab.Front, true)
+	// Both nodes may own while no port forwards, because both know that the gateway is silent (docs/safety.md).
+	s := newCardSite(t, netlab.Front, pairSetup{gateway: true, unjudged: true})
 	for _, n := range s.Nodes {
 		must(t, s.Lab.LinkDown(n.Host, netlab.Front))
 		exec1(t, n.Host, "ip", "address", "flush", "dev", "eth0", "scope", "global")
 	}
 	s.tellAddressesOnEth1()
 	time.Sleep(10 * time.Second)
-	must(t, s.Lab.CutBoth(s.a.Host, s.b.Host, netlab.Front)) // the ports forward later than they get a carrier
 	for _, n := range s.Nodes {
+		must(t, s.Lab.Isolate(n.Host, netlab.Front)) // a port forwards later than it gets a carrier
 		must(t, s.Lab.LinkUp(n.Host, netlab.Front))
 		exec1(t, n.Host, "ip", "address", "add", n.Host.Addr4(netlab.Front).String()+"/24", "dev", "eth0")
 		s.routeVia(n, s.Lab.Client(0))
 	}
 	time.Sleep(15 * time.Second)
 	must(t, s.Lab.Heal())
-	time.Sleep(10 * time.Second)
+	// The heartbeats have a UDP socket beside their connection.
+	netlab.MustWait(t, 15*time.Second, "heartbeats on the clients' LAN", func() error {
+		for _, n := range s.Nodes {
+			if sockets := exec1(t, n.Host, "ss", "-Hun", "src", n.Host.Addr4(netlab.Peer).String()); sockets != "" {
+				return fmt.Errorf("%s has %s", n.Name, sockets)
+			}
+		}
+		return nil
+	})
+	s.await(s.a, "health", func(st api.Status) bool { return st.Health.State == api.Healthy })
 	s.costs("the cable", 2*time.Second, func() { must(t, s.Lab.LinkDown(get[*netlab.Host](t)(s.Lab.Owner(vip4)), netlab.Front)) })
 }
