@@ -204,8 +204,8 @@ func TestComparisonOfFirewallsCausesNoBan(t *testing.T) {
 				listen(ports...)
 				listen()
 			}
-			if closed.Load() == 0 {
-				t.Error("the standby has not compared the firewalls")
+			if n := closed.Load(); n < 1 || n > 4 {
+				t.Errorf("the standby has knocked on closed ports %d times, want 1 to 4", n)
 			}
 		})
 	}

@@ -1,6 +1,7 @@
 package daemon_test
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -30,7 +31,6 @@ func restartTogether(skew time.Duration, all ...*daemontest.Machine) {
 	}
 }
 
-// The priorities differ, because of two equal nodes either may stand in if the first election is slow.
 func TestRestartOfBothDaemonsKeepsTheOwnerAndItsConnections(t *testing.T) {
 	for _, skew := range []time.Duration{-50, -10, 0, 10, 200, 500} {
 		skew *= time.Millisecond
@@ -38,27 +38,53 @@ func TestRestartOfBothDaemonsKeepsTheOwnerAndItsConnections(t *testing.T) {
 			if skew.Abs() != 10*time.Millisecond {
 				testutil.Long(t)
 			}
-			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
-				all := w.Start(daemontest.File(150, "nopreempt"), daemontest.File(100, "nopreempt"))
-				w.AwaitHealthy(all...)
-				owner, standby := all[0], all[1]
-				owner.Connect(daemontest.VIP)
+			restartKeepsOwner(t, 150, func(owner, standby *daemontest.Machine) {
 				if skew < 0 {
 					restartTogether(-skew, standby, owner)
 				} else {
 					restartTogether(skew, owner, standby)
 				}
-				if events := standby.Events(); mentions(events, "answers") {
-					t.Fatalf("the standby was promoted: %q", events)
-				}
-				if events := owner.Events(); mentions(events, "reset connection") {
-					t.Errorf("the owner has ended its connection: %q", events)
-				}
-				w.AwaitOwner(daemontest.VIP, owner)
-				w.AwaitHealthy(all...)
 			})
 		})
 	}
+}
+
+// The default pair has equal priorities. Either node may own only if the standby starts over a timeout sooner.
+func TestRestartOfBothDaemonsKeepsTheOwnerAtEqualPriority(t *testing.T) {
+	for _, lead := range testutil.Sample[time.Duration](250, 150, 100, 50, 20) {
+		lead *= time.Millisecond
+		t.Run(fmt.Sprint("standby starts sooner by ", lead), func(t *testing.T) {
+			restartKeepsOwner(t, 100, func(owner, standby *daemontest.Machine) {
+				owner.Terminate()
+				standby.Terminate()
+				testutil.Must(t, errors.Join(owner.Wait(), standby.Wait()))
+				standby.Start()
+				time.Sleep(lead)
+				owner.Start()
+				time.Sleep(10 * time.Second)
+			})
+		})
+	}
+}
+
+// restartKeepsOwner judges a restart of a pair whose standby has the priority 100.
+func restartKeepsOwner(t *testing.T, ownersPriority int, restart func(owner, standby *daemontest.Machine)) {
+	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+		all := w.Start(daemontest.File(ownersPriority, "nopreempt"), daemontest.File(100, "nopreempt"))
+		w.AwaitHealthy(all...)
+		owner, standby := all[0], all[1]
+		w.AwaitOwner(daemontest.VIP, owner)
+		owner.Connect(daemontest.VIP)
+		restart(owner, standby)
+		if events := standby.Events(); mentions(events, "answers") {
+			t.Fatalf("the standby was promoted: %q", events)
+		}
+		if events := owner.Events(); mentions(events, "reset connection") {
+			t.Errorf("the owner has ended its connection: %q", events)
+		}
+		w.AwaitOwner(daemontest.VIP, owner)
+		w.AwaitHealthy(all...)
+	})
 }
 
 func TestRestartOfBothDaemonsKeepsTheOwnerOfEachGroup(t *testing.T) {

@@ -22,6 +22,16 @@ func (h routedHost) SourceTowards(to string) (netip.Addr, bool) {
 	return own[0].prefix.Addr(), err == nil
 }
 
+// With only a virtual address on the members' LAN, the address of the default route is no better than the chosen one.
+func TestJoiningNodeDoesNotMoveToAThirdLAN(t *testing.T) {
+	const byDefault, chosen, virtual = "203.0.113.12", "10.98.0.12", "198.51.100.100"
+	host := routedHost{hostWith(t, byDefault+" "+chosen+" "+virtual)}
+	id, members := store.Identity{Name: "lb2", Chosen: WithPort(chosen)}, []state.NodeRecord{{Name: "lb1", Address: WithPort("198.51.100.11")}}
+	if got := Beside(host, id, &config.Config{}, members, []netip.Addr{netip.MustParseAddr(virtual)}); got != "" {
+		t.Errorf("the node moves to %s", got)
+	}
+}
+
 func TestJoiningNodePrefersTheMembersLAN(t *testing.T) {
 	const management, clients = "10.98.0.12", "192.0.2.12"
 	host := routedHost{hostWith(t, management+" "+clients+" 198.51.100.100")}
