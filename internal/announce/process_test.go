@@ -83,7 +83,11 @@ func TestMisbehavingDriverBlocksNoCaller(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := command(t, tt.script)
-			a := p.Ask(t.Context(), ensure(100*time.Millisecond))
+			deadline := 20 * time.Second // outlasts a pause of the machine
+			if expectsTimeout := strings.HasPrefix(tt.says, "did not answer"); expectsTimeout {
+				deadline = 100 * time.Millisecond
+			}
+			a := p.Ask(t.Context(), ensure(deadline))
 			if a.OK || a.Error.Class != tt.class || !strings.Contains(a.Error.Text, tt.says) {
 				t.Errorf("%+v: %v", a, a.Error)
 			}

@@ -245,7 +245,10 @@ func TestMailUsesTLSAndProtectsThePassword(t *testing.T) {
 	} {
 		settings := mailTo(c.server.addr)
 		settings.TLS, settings.User, settings.PasswordFile = c.tls, c.user, password
-		settings.Timeout = time.Second
+		settings.Timeout = testTimeout
+		if c.says == "" {
+			settings.Timeout = time.Second // a refusal may be a timeout
+		}
 		e, now := master(100)
 		l, _ := composeMail(e, now, "lb1", time.Now())
 		err := send(t.Context(), settings, l)

@@ -114,7 +114,20 @@ func TestHabitHooksHandOverOneDisk(t *testing.T) {
 	d.takenBy(d.a)
 }
 
+// A stall voids an attempt before its result is known, so the repetition hides no failure.
 func TestHabitRestartBoth(t *testing.T) {
+	const attempts = 5
+	for n := range attempts {
+		stalled := false
+		t.Run(fmt.Sprint("attempt ", n+1), func(t *testing.T) { stalled = tryRestartOfBoth(t) })
+		if !stalled {
+			return
+		}
+	}
+	t.Errorf("not judged, because the machine stalled in each of %d attempts", attempts)
+}
+
+func tryRestartOfBoth(t *testing.T) (stalled bool) {
 	d := newSharedDisk(t, pairSetup{serial: true}) // under overload, the stops would not be at once
 	serveName(t, d.a.Host, d.a.Name)
 	session := get[net.Conn](t)(dialName(t, d.Lab.Client(0), vip4))
@@ -124,10 +137,11 @@ func TestHabitRestartBoth(t *testing.T) {
 	d.restartBoth()
 	if stall := control.Max(); stall > 200*time.Millisecond {
 		t.Logf("not judged: the machine stalled for %s, so the restarts were not at once", stall)
-		return
+		return true
 	}
 	d.takenBy(d.a)
 	get[string](t)(askName(session))
+	return false
 }
 
 func TestHabitNewHardwareAddresses(t *testing.T) {
