@@ -15,7 +15,7 @@ func TestCallBackNeedsAValidTokenAndChangesNothing(t *testing.T) {
 	inRealTime(t)
 	var token pki.Token
 	lb1, secret := startFirst(t, &token)
-	eventually(t, "founded", func() bool { return lb1.State().Founded() })
+	testutil.Eventually(t, "founded", func() bool { return lb1.State().Founded() })
 	ln, err := net.Listen("tcp", freeAddress(t))
 	testutil.Must(t, err)
 	defer ln.Close()

@@ -17,6 +17,7 @@ import (
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // copyDir copies a data directory as an operator would, or a snapshot of its disk.
@@ -46,7 +47,7 @@ func TestClonedNodeIsDetectedByAllMembers(t *testing.T) {
 		t.Run(which, func(t *testing.T) {
 			all, _ := threeNodes(t)
 			var leader *member
-			eventually(t, "a leader", func() bool { leader = leading(all[:]...); return leader != nil })
+			testutil.Eventually(t, "a leader", func() bool { leader = leading(all[:]...); return leader != nil })
 			original := leader
 			for _, m := range all {
 				if which == "follower" && m != leader {
@@ -61,10 +62,10 @@ func TestClonedNodeIsDetectedByAllMembers(t *testing.T) {
 			}
 			everyone := append(all[:], clone)
 			for _, m := range everyone {
-				eventually(t, m.Self().Name+" knows of two holders", func() bool { return kindOf(m, id) == identity.FindingTwo })
+				testutil.Eventually(t, m.Self().Name+" knows of two holders", func() bool { return kindOf(m, id) == identity.FindingTwo })
 			}
 			for _, m := range []*member{original, clone} {
-				eventually(t, "a holder is barred and has no lease", func() bool {
+				testutil.Eventually(t, "a holder is barred and has no lease", func() bool {
 					s := m.Group(state.DefaultGroup).Standing()
 					bound := m.group.Bound("anyone") > 0 // its lock comes before the sink's
 					return m.Barred() != nil && !s.Leading && m.sink.until.Load() == 0 && bound
@@ -90,12 +91,12 @@ func TestClonedNodeIsDetectedByAllMembers(t *testing.T) {
 						t.Errorf("%s does not compare identities with a holder: %v", m.Self().Name, err)
 					}
 				}
-				eventually(t, "no connection is left by which a holder may speak Raft", func() bool { return m.group.Streams(id) == 0 })
+				testutil.Eventually(t, "no connection is left by which a holder may speak Raft", func() bool { return m.group.Streams(id) == 0 })
 				ctx := context.WithValue(context.WithValue(context.Background(), port.PeerIDKey{}, id), port.PeerBootKey{}, clone.holders.Run.Boot)
 				_, err := m.handleRelease(ctx, group.Release{Group: state.DefaultGroup, Term: m.group.Position().Term, Seq: 1, From: id})
 				refusedWith(t, err, state.CodeIdentity)
 			}
-			eventually(t, "the two others go on", func() bool {
+			testutil.Eventually(t, "the two others go on", func() bool {
 				l := leading(others...)
 				return l != nil && l.Apply(context.Background(), state.Command{Drain: &state.DrainCommand{NodeID: id, Drained: true}}) == nil
 			})
@@ -115,7 +116,7 @@ func TestClonedNodeIsDetectedByAllMembers(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the one that stays takes part", func() bool {
+			testutil.Eventually(t, "the one that stays takes part", func() bool {
 				return back.LeaderAddress() != "" && back.Barred() == nil && kindOf(others[0], id) == "" &&
 					back.State().Nodes[id].Drained && back.State().Nodes[id].Claim == 1
 			})
@@ -124,7 +125,7 @@ func TestClonedNodeIsDetectedByAllMembers(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the copy is refused", func() bool { f := again.Barred(); return f != nil && f.Kind == identity.FindingMoved })
+			testutil.Eventually(t, "the copy is refused", func() bool { f := again.Barred(); return f != nil && f.Kind == identity.FindingMoved })
 			if f := back.Barred(); f != nil {
 				t.Errorf("the one that stays: %+v", f)
 			}
@@ -137,9 +138,9 @@ func TestConnectionsOfAFencedOutNodeAreClosed(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		all, _ := threeNodes(t)
 		m, other := all[0], all[1].Self().NodeID
-		eventually(t, "a connection", func() bool { return m.group.Streams(other) > 0 })
+		testutil.Eventually(t, "a connection", func() bool { return m.group.Streams(other) > 0 })
 		m.holders.Lost(other)
-		eventually(t, "it is cut", func() bool { return m.group.Streams(other) == 0 })
+		testutil.Eventually(t, "it is cut", func() bool { return m.group.Streams(other) == 0 })
 	})
 }
 
@@ -149,7 +150,7 @@ func TestUnresponsiveMemberDoesNotDelayFencing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var token pki.Token
 		m, _ := startFirst(t, &token)
-		eventually(t, "founded", func() bool { return m.State().Founded() })
+		testutil.Eventually(t, "founded", func() bool { return m.State().Founded() })
 		m.stop() // its own loop
 		barred := func() bool { return m.group.Barred() != "" }
 		m.meanwhile(make(map[identity.Finding]bool), func() {
@@ -168,7 +169,7 @@ func TestOlderDataDirIsNotTrusted(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		all, _ := threeNodes(t)
 		var leader, back *member
-		eventually(t, "a leader", func() bool { leader = leading(all[:]...); return leader != nil })
+		testutil.Eventually(t, "a leader", func() bool { leader = leading(all[:]...); return leader != nil })
 		for _, m := range all {
 			if m != leader {
 				back = m
@@ -176,7 +177,7 @@ func TestOlderDataDirIsNotTrusted(t *testing.T) {
 		}
 		id := back.Self().NodeID
 		change := func(drained bool) {
-			eventually(t, "a change is applied everywhere", func() bool {
+			testutil.Eventually(t, "a change is applied everywhere", func() bool {
 				l := leading(all[:]...)
 				if l == nil || l.Apply(context.Background(), state.Command{Drain: &state.DrainCommand{NodeID: id, Drained: drained}}) != nil {
 					return false
@@ -200,7 +201,7 @@ func TestOlderDataDirIsNotTrusted(t *testing.T) {
 		}
 		change(false)
 		change(true)
-		eventually(t, "the leader knows what it has acknowledged", func() bool {
+		testutil.Eventually(t, "the leader knows what it has acknowledged", func() bool {
 			l := leading(all[:]...)
 			return l != nil && l.holders.Pasts()[id].Acknowledged.Index >= back.State().Version
 		})
@@ -215,10 +216,10 @@ func TestOlderDataDirIsNotTrusted(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range []*member{lost, leader} {
-			eventually(t, m.Self().Name+" knows that the node went back", func() bool { return kindOf(m, id) == identity.FindingBack })
+			testutil.Eventually(t, m.Self().Name+" knows that the node went back", func() bool { return kindOf(m, id) == identity.FindingBack })
 		}
-		eventually(t, "it neither votes nor owns", func() bool { return lost.Barred() != nil && lost.group.Bound("anyone") > 0 })
-		eventually(t, "it is written down", func() bool { _, err := os.Stat(filepath.Join(old, store.VoidFile)); return err == nil })
+		testutil.Eventually(t, "it neither votes nor owns", func() bool { return lost.Barred() != nil && lost.group.Bound("anyone") > 0 })
+		testutil.Eventually(t, "it is written down", func() bool { _, err := os.Stat(filepath.Join(old, store.VoidFile)); return err == nil })
 		lost.stop()
 		if _, err := openMember(t, old, back.Advertise()); !errors.Is(err, store.ErrRolledBack) {
 			t.Errorf("started once more: %v", err)

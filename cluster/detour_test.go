@@ -16,9 +16,9 @@ func TestConnectionsReturnToTheAdvertisedAddress(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var token pki.Token
 		lb1, _ := startFirst(t, &token)
-		eventually(t, "founded", func() bool { return lb1.State().Founded() })
+		testutil.Eventually(t, "founded", func() bool { return lb1.State().Founded() })
 		lb2 := joinMember(t, "lb2", lb1, token)
-		eventually(t, "two voters", func() bool { return voters(lb1) == 2 && voters(lb2) == 2 })
+		testutil.Eventually(t, "two voters", func() bool { return voters(lb1) == 2 && voters(lb2) == 2 })
 		advertised, substitute := lb2.Advertise(), newMemoryAddress()
 		uses := func(address string) bool { return slices.Contains(lb1.port.Remotes(lb1.Self().NodeID), address) }
 		hasLease := func() bool { return time.Duration(lb1.sink.until.Load()) > boottime.Now() }
@@ -27,8 +27,8 @@ func TestConnectionsReturnToTheAdvertisedAddress(t *testing.T) {
 		memoryNet.listeners.Store(substitute, listener)
 		testutil.Must(t, lb1.SeekAt([]string{substitute}))
 		lb1.port.CutOff(lb2.Self().NodeID)
-		eventually(t, "the substitute is in use", func() bool { return uses(substitute) })
-		eventually(t, "lb1 leads", func() bool {
+		testutil.Eventually(t, "the substitute is in use", func() bool { return uses(substitute) })
+		testutil.Eventually(t, "lb1 leads", func() bool {
 			if leading(lb1, lb2) == lb2 {
 				t.Log("hand-over:", lb2.Group(state.DefaultGroup).Transfer(t.Context(), lb1.Self().NodeID, "test", false))
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // A machine that stands still takes connections, and never answers.
@@ -21,7 +22,7 @@ func TestDialToAFrozenMemberTimesOut(t *testing.T) {
 	defer ln.Close()
 	var token pki.Token
 	m, _ := startFirst(t, &token)
-	eventually(t, "founded", func() bool { return m.State().Founded() })
+	testutil.Eventually(t, "founded", func() bool { return m.State().Founded() })
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	asked := make(chan error, 1)

@@ -16,6 +16,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // dialFrom connects from one of the loopback interface's addresses.
@@ -74,7 +75,7 @@ func TestStalledHandshakesKeepNoMemberOut(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the restarted voter follows and has reported", func() bool {
+			testutil.Eventually(t, "the restarted voter follows and has reported", func() bool {
 				leader := leading(append(all[:2:2], m)...)
 				return leader != nil && m.Group(state.DefaultGroup).Standing().LeaderID != "" && slices.ContainsFunc(leader.Reports(), func(r SeenReport) bool {
 					return r.NodeID == m.Self().NodeID && r.Age < time.Since(began)
@@ -111,7 +112,7 @@ func TestJoinConnectionsAreBounded(t *testing.T) {
 	inRealTime(t)
 	var token pki.Token
 	lb1, _ := startFirst(t, &token)
-	eventually(t, "founded", func() bool { return lb1.State().Founded() })
+	testutil.Eventually(t, "founded", func() bool { return lb1.State().Founded() })
 	const header = "POST /peer/join HTTP/1.1\r\nHost: x\r\nContent-Length: 4194304\r\n\r\n"
 	var open []net.Conn
 	defer func() {
@@ -133,7 +134,7 @@ func TestJoinConnectionsAreBounded(t *testing.T) {
 	if len(open) < port.JoinConns {
 		t.Fatalf("only %d connections could be made", len(open))
 	}
-	eventually(t, "those that had to go are forgotten", func() bool {
+	testutil.Eventually(t, "those that had to go are forgotten", func() bool {
 		return lb1.port.Connections() <= port.JoinConns+10
 	})
 	// A newcomer is admitted meanwhile.
@@ -141,7 +142,7 @@ func TestJoinConnectionsAreBounded(t *testing.T) {
 	if _, _, err := Join(context.Background(), lb1.Advertise(), token, nil, JoinRequest{NodeID: id, Name: "lb2", Address: "127.0.0.1:1", Clock: time.Now()}); err != nil {
 		t.Errorf("join: %v", err)
 	}
-	eventually(t, "idle ones are closed", func() bool {
+	testutil.Eventually(t, "idle ones are closed", func() bool {
 		return lb1.port.JoinsOpen() == 0
 	})
 
@@ -164,7 +165,7 @@ func TestWrongTokensAreRateLimited(t *testing.T) {
 	inRealTime(t)
 	var token pki.Token
 	lb1, secret := startFirst(t, &token)
-	eventually(t, "founded", func() bool { return lb1.State().Founded() })
+	testutil.Eventually(t, "founded", func() bool { return lb1.State().Founded() })
 	authority, err := pki.NewAuthority(secret)
 	if err != nil {
 		t.Fatal(err)
@@ -197,15 +198,15 @@ func TestFollowerRefusesAWrongTokenItself(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var token pki.Token
 		lb1, secret := startFirst(t, &token)
-		eventually(t, "founded", func() bool { return lb1.State().Founded() })
+		testutil.Eventually(t, "founded", func() bool { return lb1.State().Founded() })
 		lb2 := joinMember(t, "lb2", lb1, token)
-		eventually(t, "both vote", func() bool { return voters(lb2) == 2 && len(lb2.State().Tokens) == 1 })
+		testutil.Eventually(t, "both vote", func() bool { return voters(lb2) == 2 && len(lb2.State().Tokens) == 1 })
 		authority, err := pki.NewAuthority(secret)
 		if err != nil {
 			t.Fatal(err)
 		}
 		lb1.stop()
-		eventually(t, "no leader", func() bool { return lb2.LeaderAddress() == "" })
+		testutil.Eventually(t, "no leader", func() bool { return lb2.LeaderAddress() == "" })
 		ask := func(id, proof string) error {
 			_, err := lb2.handleJoin(context.Background(), JoinRequest{
 				NodeID: store.NewNodeID("lb3"), Name: "lb3", Address: "127.0.0.1:1", Clock: time.Now(), TokenID: id, Proof: proof,
@@ -231,7 +232,7 @@ func TestReplacementOfALostMemberIsDecidedInTheLog(t *testing.T) {
 	newToken := func(m *member, ttl time.Duration) pki.Token {
 		token := pki.NewToken(authority)
 		record := state.TokenRecord{ID: token.ID, Hash: token.Hash(), Expires: time.Now().Add(ttl), Uses: 1}
-		eventually(t, "token made", func() bool {
+		testutil.Eventually(t, "token made", func() bool {
 			leader := leading(all[:]...)
 			return leader != nil && leader.Apply(context.Background(), state.Command{PutToken: &record}) == nil
 		})
@@ -263,7 +264,7 @@ func TestReplacementOfALostMemberIsDecidedInTheLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "a leader", func() bool { return leading(all[:]...) != nil })
+	testutil.Eventually(t, "a leader", func() bool { return leading(all[:]...) != nil })
 	for _, name := range []string{"lb2", "lb3"} {
 		if r := refusedWith(t, replace(name, good), state.CodeNameTaken); !strings.Contains(r.Message, "alive") {
 			t.Errorf("%s: %s", name, r.Message)
@@ -279,14 +280,14 @@ func TestReplacementOfALostMemberIsDecidedInTheLog(t *testing.T) {
 			t.Fatal("an expired token has removed a member")
 		}
 	}
-	eventually(t, "its silence is noticed", func() bool {
+	testutil.Eventually(t, "its silence is noticed", func() bool {
 		err := replace("lb3", good)
 		if err != nil {
 			refusedWith(t, err, state.CodeNameTaken)
 		}
 		return err == nil
 	})
-	eventually(t, "replaced everywhere", func() bool {
+	testutil.Eventually(t, "replaced everywhere", func() bool {
 		_, gone := all[0].State().Removed[old]
 		n, ok := all[1].State().NodeByName("lb3")
 		return gone && ok && n.ID != old
@@ -309,7 +310,7 @@ func TestNewLeaderWaitsBeforeItCountsAMemberAsLost(t *testing.T) {
 			}
 			all[i] = again
 		}
-		eventually(t, "a leader takes the third one for lost", func() bool {
+		testutil.Eventually(t, "a leader takes the third one for lost", func() bool {
 			leader := leading(all[:2]...)
 			if leader == nil || leader.lost(context.Background(), leader.State().Nodes[absent]) != nil {
 				return false

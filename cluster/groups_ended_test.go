@@ -11,6 +11,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/raftlog"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // TestRemovedGroupIsNotRecreatedByLogReplay: a node that starts again goes through the states of
@@ -23,20 +24,20 @@ func TestRemovedGroupIsNotRecreatedByLogReplay(t *testing.T) {
 		all := nodes[:]
 		configure(t, all, instancesIn("default", "default"))
 		configure(t, all, instancesIn("a", "default"))
-		eventually(t, "a has its list", func() bool {
+		testutil.Eventually(t, "a has its list", func() bool {
 			return listed(all, map[string]string{"a": "192.0.2.1 ", "default": "192.0.2.2 "})
 		})
 		node := all[0]
 		if node == leading(all...) {
 			node = all[1]
 		}
-		eventually(t, "the node has a", func() bool { return len(node.State().Groups) == 1 && len(node.Groups()) == 2 })
+		testutil.Eventually(t, "the node has a", func() bool { return len(node.State().Groups) == 1 && len(node.Groups()) == 2 })
 		before, servers := node.State(), node.group.Configuration()
 		var id string
 		for id = range before.Groups {
 		}
 		configure(t, all, instancesIn("default", "default"))
-		eventually(t, "a has ended", func() bool { return len(node.State().Groups) == 0 && len(node.Groups()) == 1 })
+		testutil.Eventually(t, "a has ended", func() bool { return len(node.State().Groups) == 0 && len(node.Groups()) == 1 })
 		for _, m := range all {
 			m.stop()
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // instancesIn makes an instance for each group, with an address.
@@ -28,7 +29,7 @@ func instancesIn(groups ...string) []state.Instance {
 // configure has the leader put instances into the cluster.
 func configure(t *testing.T, all []*member, instances []state.Instance) {
 	t.Helper()
-	eventually(t, "configured", func() bool {
+	testutil.Eventually(t, "configured", func() bool {
 		leader := leading(all...)
 		if leader == nil {
 			return false
@@ -104,11 +105,11 @@ func patientNodes(t *testing.T) []*member {
 // lengthen returns when a longer heartbeat timeout is in force on all nodes.
 func lengthen(t *testing.T, all []*member, timeout time.Duration) {
 	t.Helper()
-	eventually(t, "a long timeout", func() bool {
+	testutil.Eventually(t, "a long timeout", func() bool {
 		leader := leading(all...)
 		return leader != nil && leader.Apply(context.Background(), state.Command{Configure: &state.Configuration{Heartbeat: timeout, Instances: leader.State().Instances}}) == nil
 	})
-	eventually(t, "it counts everywhere", func() bool {
+	testutil.Eventually(t, "it counts everywhere", func() bool {
 		for _, m := range all {
 			if h := m.State().Heartbeat; h.Current != timeout || h.Previous != timeout {
 				return false
@@ -120,7 +121,7 @@ func lengthen(t *testing.T, all []*member, timeout time.Duration) {
 		return true
 	})
 	// Until the voters have answered once more, a stall of the old timeout would end the leadership.
-	eventually(t, "a long lease", func() bool {
+	testutil.Eventually(t, "a long lease", func() bool {
 		leader := leading(all...)
 		return leader != nil && leader.group.Standing().LeaseUntil > boottime.Now()+timeout/2
 	})
@@ -133,7 +134,7 @@ func TestNewGroupElectsWithoutWaitingForATimeout(t *testing.T) {
 		all := patientNodes(t)
 		began, had := time.Now(), leading(all...)
 		configure(t, all, instancesIn("a"))
-		eventually(t, "the new group has a leader with a lease", func() bool { return len(owners(all)["a"]) == 1 })
+		testutil.Eventually(t, "the new group has a leader with a lease", func() bool { return len(owners(all)["a"]) == 1 })
 		if took := time.Since(began); took >= longTimeout {
 			t.Errorf("after %v", took)
 		}
@@ -160,15 +161,15 @@ func TestGroupsAreCreatedAndRemoved(t *testing.T) {
 		all := nodes[:]
 		configure(t, all, instancesIn("default", "default", "default"))
 		configure(t, all, instancesIn("a", "b", "default"))
-		eventually(t, "each group has its list", func() bool {
+		testutil.Eventually(t, "each group has its list", func() bool {
 			return listed(all, map[string]string{"a": "192.0.2.1 ", "b": "192.0.2.2 ", "default": "192.0.2.3 "})
 		})
-		eventually(t, "each group has one leader with a lease", func() bool {
+		testutil.Eventually(t, "each group has one leader with a lease", func() bool {
 			got := owners(all)
 			return len(got["a"]) == 1 && len(got["b"]) == 1 && len(got["default"]) == 1
 		})
 		// A group's leadership moves alone.
-		eventually(t, "a is led by another node than the others", func() bool {
+		testutil.Eventually(t, "a is led by another node than the others", func() bool {
 			got := owners(all)
 			if len(got["a"]) != 1 || len(got["default"]) != 1 {
 				return false
@@ -195,12 +196,12 @@ func TestGroupsAreCreatedAndRemoved(t *testing.T) {
 		away := all[2]
 		away.stop()
 		rest := all[:2]
-		eventually(t, "a leader without the third node", func() bool { return leading(rest...) != nil })
+		testutil.Eventually(t, "a leader without the third node", func() bool { return leading(rest...) != nil })
 		configure(t, rest, instancesIn("a", "c", "default"))
-		eventually(t, "c has what b had", func() bool {
+		testutil.Eventually(t, "c has what b had", func() bool {
 			return listed(rest, map[string]string{"a": "192.0.2.1 ", "c": "192.0.2.2 ", "default": "192.0.2.3 "})
 		})
-		eventually(t, "b has ended", func() bool {
+		testutil.Eventually(t, "b has ended", func() bool {
 			return !slices.ContainsFunc(rest, func(m *member) bool { return len(m.Groups()) != 3 })
 		})
 		back, err := openMember(t, away.dir, away.Advertise())
@@ -208,7 +209,7 @@ func TestGroupsAreCreatedAndRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		all = []*member{all[0], all[1], back}
-		eventually(t, "the node that was away takes part in c and not in b", func() bool {
+		testutil.Eventually(t, "the node that was away takes part in c and not in b", func() bool {
 			names := []string{}
 			for _, id := range back.Groups() {
 				names = append(names, back.State().GroupName(id))
@@ -232,11 +233,11 @@ func TestGroupsAreCreatedAndRemoved(t *testing.T) {
 			}
 			again = append(again, m)
 		}
-		eventually(t, "the lists after a restart of all", func() bool {
+		testutil.Eventually(t, "the lists after a restart of all", func() bool {
 			return listed(again, map[string]string{"a": "192.0.2.1 ", "c": "192.0.2.2 ", "default": "192.0.2.3 "})
 		})
 		configure(t, again, instancesIn("default", "default", "default"))
-		eventually(t, "together again", func() bool {
+		testutil.Eventually(t, "together again", func() bool {
 			return listed(again, map[string]string{"default": "192.0.2.1 192.0.2.2 192.0.2.3 "}) &&
 				!slices.ContainsFunc(again, func(m *member) bool { return len(m.Groups()) != 1 })
 		})
@@ -265,7 +266,7 @@ func TestAddressChangesGroupOnlyAfterItsRelease(t *testing.T) {
 			without := maps.Clone(moved)
 			moved[to] += "192.0.2.4 "
 			if from != "" {
-				eventually(t, from+" has given the address away", func() bool { return listed(all, without) })
+				testutil.Eventually(t, from+" has given the address away", func() bool { return listed(all, without) })
 				for end := time.Now().Add(time.Second); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 					if listed(all, moved) {
 						t.Fatalf("%s has the address, and %s has not released it", to, from)
@@ -275,7 +276,7 @@ func TestAddressChangesGroupOnlyAfterItsRelease(t *testing.T) {
 			for _, m := range all {
 				m.keeps.Store(false)
 			}
-			eventually(t, to+" has the address", func() bool { return listed(all, moved) })
+			testutil.Eventually(t, to+" has the address", func() bool { return listed(all, moved) })
 		}
 	})
 }
@@ -287,13 +288,13 @@ func TestOnlyTheGroupLeaderConfirmsARelease(t *testing.T) {
 		nodes, _ := threeNodes(t)
 		all := nodes[:]
 		configure(t, all, instancesIn("a", "b"))
-		eventually(t, "each group has its list", func() bool { return listed(all, map[string]string{"a": "192.0.2.1 ", "b": "192.0.2.2 "}) })
+		testutil.Eventually(t, "each group has its list", func() bool { return listed(all, map[string]string{"a": "192.0.2.1 ", "b": "192.0.2.2 "}) })
 		for _, m := range all {
 			m.keeps.Store(true)
 		}
 		configure(t, all, instancesIn("a", "a"))
 		var first *member
-		eventually(t, "b has a list without the address, and is not led by the leader of the default group", func() bool {
+		testutil.Eventually(t, "b has a list without the address, and is not led by the leader of the default group", func() bool {
 			first = leading(all...)
 			if first == nil || !listed(all, map[string]string{"a": "192.0.2.1 ", "b": ""}) {
 				return false
@@ -325,7 +326,7 @@ func TestOnlyTheGroupLeaderConfirmsARelease(t *testing.T) {
 		given("the leader of the default group")
 		// Nor is another member believed that does not lead.
 		var follows group.Standing
-		eventually(t, "the leader of b is heard", func() bool { follows = first.Group(id).Standing(); return follows.LeaderID != "" })
+		testutil.Eventually(t, "the leader of b is heard", func() bool { follows = first.Group(id).Standing(); return follows.LeaderID != "" })
 		for _, m := range all {
 			if m == first || m.Self().NodeID == follows.LeaderID {
 				continue
@@ -339,7 +340,7 @@ func TestOnlyTheGroupLeaderConfirmsARelease(t *testing.T) {
 		for _, m := range all {
 			m.keeps.Store(false)
 		}
-		eventually(t, "a has the address", func() bool { return listed(all, map[string]string{"a": "192.0.2.1 192.0.2.2 "}) })
+		testutil.Eventually(t, "a has the address", func() bool { return listed(all, map[string]string{"a": "192.0.2.1 192.0.2.2 "}) })
 	})
 }
 
@@ -348,14 +349,14 @@ func TestNewNodeVotesInAGroupWhenItHasTheLog(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var token pki.Token
 		first, _ := startFirst(t, &token)
-		eventually(t, "founded", func() bool { return first.State().Founded() })
+		testutil.Eventually(t, "founded", func() bool { return first.State().Founded() })
 		all := []*member{first, joinMember(t, "lb2", first, token)}
-		eventually(t, "two voters", func() bool { return voters(first) == 2 })
+		testutil.Eventually(t, "two voters", func() bool { return voters(first) == 2 })
 		configure(t, all, instancesIn("a"))
-		eventually(t, "the group has its list", func() bool { return listed(all, map[string]string{"a": "192.0.2.1 "}) })
+		testutil.Eventually(t, "the group has its list", func() bool { return listed(all, map[string]string{"a": "192.0.2.1 "}) })
 		id, _ := first.State().GroupByName("a")
 		const entries = 200
-		eventually(t, "a long log", func() bool {
+		testutil.Eventually(t, "a long log", func() bool {
 			return slices.ContainsFunc(all, func(m *member) bool {
 				r := m.Group(id).Raft()
 				for range 20 {
@@ -365,11 +366,11 @@ func TestNewNodeVotesInAGroupWhenItHasTheLog(t *testing.T) {
 			})
 		})
 		late := joinMember(t, "lb3", first, token)
-		eventually(t, "lb3 votes in the group", func() bool { return first.SuffragesIn(id)[late.Self().NodeID] == SuffrageVoter })
+		testutil.Eventually(t, "lb3 votes in the group", func() bool { return first.SuffragesIn(id)[late.Self().NodeID] == SuffrageVoter })
 		if g := late.Group(id); g == nil || g.Position().Index < entries {
 			t.Error("lb3 was made a voter before it had the log")
 		}
-		eventually(t, "lb3 knows it", func() bool { return late.SuffragesIn(id)[late.Self().NodeID] == SuffrageVoter })
+		testutil.Eventually(t, "lb3 knows it", func() bool { return late.SuffragesIn(id)[late.Self().NodeID] == SuffrageVoter })
 	})
 }
 
@@ -382,7 +383,7 @@ func TestManyNewGroupsStayWithTheOwner(t *testing.T) {
 		had := leading(all...).Self().Name
 		configure(t, all, instancesIn(names...))
 		for _, name := range names {
-			eventually(t, name+" has a leader with a lease", func() bool { return len(owners(all)[name]) == 1 })
+			testutil.Eventually(t, name+" has a leader with a lease", func() bool { return len(owners(all)[name]) == 1 })
 			if got := owners(all)[name]; !slices.Equal(got, []string{had}) {
 				t.Errorf("%s leads %s, and %s had its addresses", got, name, had)
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // withGroup returns three nodes that have one ownership group, and its ID.
@@ -21,7 +22,7 @@ func withGroup(t *testing.T) (all []*member, id string) {
 	all = nodes[:]
 	lengthen(t, all, 2*time.Second) // so that load changes no leader
 	configure(t, all, instancesIn("a"))
-	eventually(t, "every node has the group's list", func() bool {
+	testutil.Eventually(t, "every node has the group's list", func() bool {
 		id, _ = all[0].State().GroupByName("a")
 		return !slices.ContainsFunc(all, func(m *member) bool { return m.Group(id) == nil || len(m.Group(id).State().VirtualAddresses()) == 0 })
 	})
@@ -42,7 +43,7 @@ func TestRollbackOfAnotherGroupIsFound(t *testing.T) {
 		groups := all[2].opts.DataDir.GroupDir("groups")
 		old := copyDir(t, groups)
 		restart()
-		eventually(t, "it has applied later entries of the group", func() bool {
+		testutil.Eventually(t, "it has applied later entries of the group", func() bool {
 			for _, m := range all {
 				_ = m.Group(id).Apply(t.Context(), state.Command{Move: &state.Move{To: "lb1"}}) // only the leader can
 			}
@@ -55,7 +56,7 @@ func TestRollbackOfAnotherGroupIsFound(t *testing.T) {
 		all[2].exchange(t.Context(), true)
 		all[2].stop()
 		all[1].stop()
-		eventually(t, "no leader", func() bool { return !all[0].Group(id).Standing().Leading })
+		testutil.Eventually(t, "no leader", func() bool { return !all[0].Group(id).Standing().Leading })
 		// The only node that knows must remember it across a restart.
 		all[0].persisted.mu.Lock()
 		all[0].persisted.at = time.Time{}
@@ -71,7 +72,7 @@ func TestRollbackOfAnotherGroupIsFound(t *testing.T) {
 		}
 		restart()
 		for _, m := range []*member{all[2], first} {
-			eventually(t, m.Self().Name+" knows of the rollback", func() bool { return kindOf(m, node) == identity.FindingBack })
+			testutil.Eventually(t, m.Self().Name+" knows of the rollback", func() bool { return kindOf(m, node) == identity.FindingBack })
 		}
 	})
 }
@@ -82,7 +83,7 @@ func TestDivergenceInAnotherGroupIsFound(t *testing.T) {
 		if all[2].exchange(t.Context(), true); len(all[0].Findings()) > 0 {
 			t.Fatalf("equal states: %+v", all[0].Findings())
 		}
-		eventually(t, "the other state is found", func() bool {
+		testutil.Eventually(t, "the other state is found", func() bool {
 			states := all[2].Group(id).States()
 			index, _ := states.Newest()
 			states.Keep(index, state.New())
@@ -101,7 +102,7 @@ func TestVoterThatIsSilentInOneGroupIsReported(t *testing.T) {
 		follower := all[slices.IndexFunc(all, func(m *member) bool { return !m.Group(id).Standing().Leading })]
 		follower.Group(id).Bar("test")
 		want := Unheard{Node: follower.Self().NodeID, Group: id}
-		eventually(t, "it is reported", func() bool {
+		testutil.Eventually(t, "it is reported", func() bool {
 			return slices.ContainsFunc(all[1].Reports(), func(r SeenReport) bool { return slices.Contains(r.Unheard, want) })
 		})
 	})
@@ -111,12 +112,12 @@ func TestReportsDoNotWaitForTheDisk(t *testing.T) {
 	inRealTime(t)
 	var token pki.Token
 	m, _ := startFirst(t, &token)
-	eventually(t, "founded", func() bool { return m.State().Founded() })
+	testutil.Eventually(t, "founded", func() bool { return m.State().Founded() })
 	m.persisted.mu.Lock() // as during a write
 	defer m.persisted.mu.Unlock()
 	for _, hint := range []string{"1", "2"} {
 		m.SetHint([]byte(hint))
-		eventually(t, "a report", func() bool {
+		testutil.Eventually(t, "a report", func() bool {
 			return slices.ContainsFunc(m.reports.all(), func(r SeenReport) bool { return string(r.Hint) == hint })
 		})
 	}
@@ -127,15 +128,15 @@ func TestOneOfTwoVotersLeavesEveryGroupFirst(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var token pki.Token
 		first, _ := startFirst(t, &token)
-		eventually(t, "founded", func() bool { return first.State().Founded() })
+		testutil.Eventually(t, "founded", func() bool { return first.State().Founded() })
 		lengthen(t, []*member{first}, 3*time.Second) // so that the first node stays the leader
 		configure(t, []*member{first}, instancesIn("a", "b", "c"))
-		eventually(t, "four groups", func() bool { return len(owners([]*member{first})) == 4 })
+		testutil.Eventually(t, "four groups", func() bool { return len(owners([]*member{first})) == 4 })
 		id := joinMember(t, "lb2", first, token).Self().NodeID
 		have := func(voters int) bool {
 			return !slices.ContainsFunc(first.all(), func(g *group.Group) bool { return len(g.Voters()) != voters })
 		}
-		eventually(t, "two voters in every group", func() bool { return have(2) })
+		testutil.Eventually(t, "two voters in every group", func() bool { return have(2) })
 		if err := first.WithdrawAndRemove(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}

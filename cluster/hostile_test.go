@@ -18,6 +18,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // An attacker speaks to running nodes with a member's certificate.
@@ -112,7 +113,7 @@ func TestHostileMemberIsContained(t *testing.T) {
 	inRealTime(t)
 	all, secret := threeNodes(t)
 	var leader *member
-	eventually(t, "a leader with a lease", func() bool { leader = leading(all[:]...); return leader != nil })
+	testutil.Eventually(t, "a leader with a lease", func() bool { leader = leading(all[:]...); return leader != nil })
 	var victim, other *member
 	for _, m := range all {
 		switch {
@@ -175,7 +176,7 @@ func TestHostileMemberIsContained(t *testing.T) {
 	}
 
 	// A voter is bound to its leader, whoever else says that it is free.
-	eventually(t, "the victim follows", func() bool {
+	testutil.Eventually(t, "the victim follows", func() bool {
 		leader = leading(all[:]...)
 		return leader != nil && leader != victim && victim.group.Bound("nobody") > 0
 	})
@@ -202,7 +203,7 @@ func TestHostileMemberIsContained(t *testing.T) {
 	if _, err := conn.Write(append([]byte{kindSnapshot}, stalled...)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "commands are applied at the victim", func() bool {
+	testutil.Eventually(t, "commands are applied at the victim", func() bool {
 		l := leading(all[:]...)
 		if l == nil {
 			return false
@@ -226,7 +227,7 @@ func TestHostileMemberIsContained(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the victim follows again", func() bool { return again.LeaderAddress() != "" })
+	testutil.Eventually(t, "the victim follows again", func() bool { return again.LeaderAddress() != "" })
 }
 
 // Another node may have the address of the one that is asked, which is then found where it
@@ -234,7 +235,7 @@ func TestHostileMemberIsContained(t *testing.T) {
 func TestAnotherNodeAtTheDialledAddressIsRefused(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		all, _ := threeNodes(t)
-		eventually(t, "all have answered for themselves", func() bool {
+		testutil.Eventually(t, "all have answered for themselves", func() bool {
 			leader := leading(all[:]...)
 			if leader == nil {
 				return false

@@ -8,6 +8,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // TestReturningVoterFollowsALeaderThatJoinedMeanwhile: a voter comes back that has never heard of the
@@ -18,7 +19,7 @@ func TestReturningVoterFollowsALeaderThatJoinedMeanwhile(t *testing.T) {
 		// The newcomer has to keep its leadership, for which it needs each node that is there.
 		lengthen(t, all[:], 3*time.Second)
 		absent := all[2]
-		eventually(t, "the voter has its state in a snapshot", func() bool {
+		testutil.Eventually(t, "the voter has its state in a snapshot", func() bool {
 			leader := leading(all[:]...)
 			if leader == nil {
 				return false
@@ -37,13 +38,13 @@ func TestReturningVoterFollowsALeaderThatJoinedMeanwhile(t *testing.T) {
 		token := pki.NewToken(authority)
 		record := state.TokenRecord{ID: token.ID, Hash: token.Hash(), Expires: time.Now().Add(time.Hour), Uses: 1}
 		var leader *member
-		eventually(t, "the token is known", func() bool {
+		testutil.Eventually(t, "the token is known", func() bool {
 			leader = leading(present...)
 			return leader != nil && leader.Apply(context.Background(), state.Command{PutToken: &record}) == nil
 		})
 		newcomer := joinMember(t, "lb4", leader, token)
 		id := newcomer.Self().NodeID
-		eventually(t, "the newcomer leads", func() bool {
+		testutil.Eventually(t, "the newcomer leads", func() bool {
 			if leader = leading(present...); leader != nil && leader.Suffrages()[id] == SuffrageVoter {
 				err := leader.Group(state.DefaultGroup).Transfer(context.Background(), id, "test", false)
 				t.Logf("handed over: %v", err)
@@ -54,13 +55,13 @@ func TestReturningVoterFollowsALeaderThatJoinedMeanwhile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the voter that was absent follows it", func() bool {
+		testutil.Eventually(t, "the voter that was absent follows it", func() bool {
 			_, knows := back.State().Nodes[id]
 			return knows && back.Group(state.DefaultGroup).Standing().LeaderID == id
 		})
 		// It counts: three of the four are left.
 		present[0].stop()
-		eventually(t, "a lease", func() bool {
+		testutil.Eventually(t, "a lease", func() bool {
 			leader = leading(newcomer, present[1], back)
 			return leader != nil && leader.Group(state.DefaultGroup).Standing().LeaseUntil > 0
 		})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 func TestFeatureLevelRisesWhenAllMembersSupportIt(t *testing.T) {
@@ -59,7 +60,7 @@ func TestNodeThatIsTooOldDoesNotLead(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var token pki.Token
 		lb1, _ := startFirst(t, &token)
-		eventually(t, "leads", func() bool { return leading(lb1) != nil && lb1.State().Founded() })
+		testutil.Eventually(t, "leads", func() bool { return leading(lb1) != nil && lb1.State().Founded() })
 		if level := lb1.State().Level; level != state.FeatureLevel {
 			t.Errorf("founded at level %d", level)
 		}
@@ -69,7 +70,7 @@ func TestNodeThatIsTooOldDoesNotLead(t *testing.T) {
 		}
 		check := func(m *member) {
 			t.Helper()
-			eventually(t, "says why", func() bool { return strings.Contains(m.LogFault(), `unknown field "teleport"`) })
+			testutil.Eventually(t, "says why", func() bool { return strings.Contains(m.LogFault(), `unknown field "teleport"`) })
 			if why := m.group.Unfit(); !strings.Contains(why, "older than its cluster") {
 				t.Errorf("stands for election: %q", why)
 			}

@@ -7,14 +7,15 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-// The whole node: its test writes where Raft does, and leaves nothing.
+// A node tests its disk in the directory of the Raft log. That must keep the term, leave no file, and clear an earlier fault.
 func TestPeriodicDiskTestWritesBesideTheLogAndCleansUp(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var token pki.Token
 		m, _ := startFirst(t, &token)
-		eventually(t, "a leader", func() bool { return leading(m) != nil })
+		testutil.Eventually(t, "a leader", func() bool { return leading(m) != nil })
 		before, _ := m.votes.GetUint64([]byte("CurrentTerm"))
 		if err := m.testDisk(); err != nil {
 			t.Error(err)
@@ -29,6 +30,6 @@ func TestPeriodicDiskTestWritesBesideTheLogAndCleansUp(t *testing.T) {
 		if m.LogFault() == "" {
 			t.Error("no fault")
 		}
-		eventually(t, "the fault to end", func() bool { return m.LogFault() == "" })
+		testutil.Eventually(t, "the fault to end", func() bool { return m.LogFault() == "" })
 	})
 }

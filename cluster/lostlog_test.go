@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // Whatever of a log is gone, the node does not go on under its old identity.
@@ -21,7 +22,7 @@ func TestLostLogIsNoticed(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var token pki.Token
 		lb1, _ := startFirst(t, &token)
-		eventually(t, "founded", func() bool { return lb1.State().Founded() })
+		testutil.Eventually(t, "founded", func() bool { return lb1.State().Founded() })
 		for range 3 {
 			if err := lb1.Apply(context.Background(), state.Command{PutToken: &state.TokenRecord{ID: pki.Token{}.ID + "x", Expires: time.Now().Add(time.Hour), Uses: 1}}); err != nil {
 				t.Fatal(err)
@@ -110,7 +111,7 @@ func TestVoterThatCannotWriteItsTermAbstainsUntilItsDiskRecovers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		all, _ := threeNodes(t)
 		var leader *member
-		eventually(t, "a leader of three voters", func() bool {
+		testutil.Eventually(t, "a leader of three voters", func() bool {
 			leader = leading(all[:]...)
 			return leader != nil && voters(leader) == 3
 		})
@@ -126,7 +127,7 @@ func TestVoterThatCannotWriteItsTermAbstainsUntilItsDiskRecovers(t *testing.T) {
 		}
 		voter.votes.Close() // no write succeeds from here on
 		leader.stop()
-		eventually(t, "the fault is noticed", func() bool { return voter.disk.Fault() != "" })
+		testutil.Eventually(t, "the fault is noticed", func() bool { return voter.disk.Fault() != "" })
 		time.Sleep(time.Second)
 		if l := leading(voter, other); l != nil {
 			t.Errorf("%s leads, with a vote that is on no disk", l.Self().Name)
@@ -137,6 +138,6 @@ func TestVoterThatCannotWriteItsTermAbstainsUntilItsDiskRecovers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the two that are left elect one", func() bool { return leading(voter, other) != nil })
+		testutil.Eventually(t, "the two that are left elect one", func() bool { return leading(voter, other) != nil })
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 func unprintable(r rune) bool { return !unicode.IsPrint(r) }
@@ -63,7 +64,7 @@ func FuzzMember(f *testing.F) {
 	const sender, address = "lb2-0123abcd", "127.0.0.1:7"
 	leader, _ := startFirst(f, new(pki.Token))
 	join := state.JoinCommand{Node: state.NodeRecord{ID: sender, Name: "lb2", Address: address}, Trusted: true, Level: state.FeatureLevel}
-	eventually(f, "a leader with a lease, and a member", func() bool {
+	testutil.Eventually(f, "a leader with a lease, and a member", func() bool {
 		return leader.sink.until.Load() > 0 && leader.Apply(f.Context(), state.Command{Join: &join}) == nil
 	})
 	term, handler := leader.group.Position().Term, leader.apiHandler()

@@ -157,7 +157,7 @@ func joinMember(t *testing.T, name string, via *member, token pki.Token) *member
 	id := store.Identity{NodeID: store.NewNodeID(name), Name: name, Origin: store.OriginJoin}
 	var got JoinAnswer
 	var secret pki.Secret
-	eventually(t, name+" is admitted", func() (done bool) {
+	testutil.Eventually(t, name+" is admitted", func() (done bool) {
 		var err error
 		got, secret, err = joinThrough(via, token, JoinRequest{
 			NodeID: id.NodeID, Name: name, Address: address, Clock: time.Now(),
@@ -183,17 +183,6 @@ func joinMember(t *testing.T, name string, via *member, token pki.Token) *member
 		t.Fatal(err)
 	}
 	return m
-}
-
-func eventually(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	for !cond() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within 20 s: %s", what)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
 }
 
 func voters(m *member) int {
@@ -228,10 +217,10 @@ func threeNodes(t *testing.T) (all [3]*member, secret pki.Secret) {
 	t.Helper()
 	var token pki.Token
 	all[0], secret = startFirst(t, &token)
-	eventually(t, "founded", func() bool { return all[0].State().Founded() })
+	testutil.Eventually(t, "founded", func() bool { return all[0].State().Founded() })
 	all[1] = joinMember(t, "lb2", all[0], token)
 	all[2] = joinMember(t, "lb3", all[0], token)
-	eventually(t, "three voters everywhere", func() bool {
+	testutil.Eventually(t, "three voters everywhere", func() bool {
 		return voters(all[0]) == 3 && voters(all[1]) == 3 && voters(all[2]) == 3
 	})
 	return all, secret
@@ -250,14 +239,14 @@ func TestInitJoinTransferRestart(t *testing.T) {
 			}
 		}
 		var leader *member
-		eventually(t, "a leader", func() bool { leader = leading(all[:]...); return leader != nil })
+		testutil.Eventually(t, "a leader", func() bool { leader = leading(all[:]...); return leader != nil })
 		target := lb2
 		if leader == lb2 {
 			target = lb3
 		}
 		// On a busy machine a hand-over may fail, and the leader goes on, or the target
 		// may lose the leadership at once; it can be asked for again.
-		eventually(t, "target leads with a lease", func() bool {
+		testutil.Eventually(t, "target leads with a lease", func() bool {
 			if leader = leading(all[:]...); leader != nil && leader != target {
 				err := leader.Group(state.DefaultGroup).Transfer(context.Background(), target.Self().NodeID, "test", false)
 				t.Logf("handed over: %v", err)
@@ -278,10 +267,10 @@ func TestInitJoinTransferRestart(t *testing.T) {
 			t.Fatal(err)
 		}
 		id := lb1.Self().NodeID
-		eventually(t, "new address is known everywhere", func() bool {
+		testutil.Eventually(t, "new address is known everywhere", func() bool {
 			return lb1.State().Nodes[id].Address == address && lb2.State().Nodes[id].Address == address && lb3.State().Nodes[id].Address == address
 		})
-		eventually(t, "moved member follows a leader", func() bool {
+		testutil.Eventually(t, "moved member follows a leader", func() bool {
 			return lb1.Group(state.DefaultGroup).Standing().LeaderID != ""
 		})
 
@@ -299,7 +288,7 @@ func TestInitJoinTransferRestart(t *testing.T) {
 			}
 			again = append(again, m)
 		}
-		eventually(t, "a leader after a restart of all", func() bool { return leading(again...) != nil })
+		testutil.Eventually(t, "a leader after a restart of all", func() bool { return leading(again...) != nil })
 	})
 }
 
@@ -322,9 +311,9 @@ func TestPeersFormOneCluster(t *testing.T) {
 			return m
 		}
 		all = append(all, start(1), start(0))
-		eventually(t, "says whom it waits for", func() bool { return strings.Contains(all[0].Phase(), addresses[2]) })
+		testutil.Eventually(t, "says whom it waits for", func() bool { return strings.Contains(all[0].Phase(), addresses[2]) })
 		all = append(all, start(2))
-		eventually(t, "three voters everywhere", func() bool {
+		testutil.Eventually(t, "three voters everywhere", func() bool {
 			return voters(all[0]) == 3 && voters(all[1]) == 3 && voters(all[2]) == 3
 		})
 
@@ -333,12 +322,12 @@ func TestPeersFormOneCluster(t *testing.T) {
 		old := all[0].Self().NodeID
 		all[0].stop()
 		survivors := all[1:]
-		eventually(t, "survivors have a leader", func() bool { return leading(survivors...) != nil })
+		testutil.Eventually(t, "survivors have a leader", func() bool { return leading(survivors...) != nil })
 		fresh := start(1)
 		if fresh.Self().NodeID == old {
 			t.Fatal("identity was used again")
 		}
-		eventually(t, "replaced", func() bool {
+		testutil.Eventually(t, "replaced", func() bool {
 			s := survivors[0].State()
 			_, gone := s.Removed[old]
 			return gone && voters(survivors[0]) == 3 && voters(fresh) == 3
@@ -350,7 +339,7 @@ func TestJoinRefusals(t *testing.T) {
 	inRealTime(t)
 	var token pki.Token
 	lb1, secret := startFirst(t, &token)
-	eventually(t, "founded", func() bool { return lb1.State().Founded() })
+	testutil.Eventually(t, "founded", func() bool { return lb1.State().Founded() })
 	ctx := context.Background()
 	request := func() JoinRequest {
 		return JoinRequest{NodeID: store.NewNodeID("lb2"), Name: "lb2", Address: "127.0.0.1:1", Clock: time.Now()}
@@ -408,7 +397,7 @@ func TestRemovedNodeIsCutOff(t *testing.T) {
 		all, _ := threeNodes(t)
 		// The leader may change at any time on a busy machine.
 		var leader, gone, stays *member
-		eventually(t, "removed", func() bool {
+		testutil.Eventually(t, "removed", func() bool {
 			if leader = leading(all[:]...); leader == nil || leader == gone {
 				return false
 			}
@@ -430,13 +419,13 @@ func TestRemovedNodeIsCutOff(t *testing.T) {
 		// A connection that was open is cut, perhaps in the middle of a call; a new one
 		// brings the reason.
 		var err error
-		eventually(t, "an answer on a new connection", func() bool {
+		testutil.Eventually(t, "an answer on a new connection", func() bool {
 			_, err = gone.hello(context.Background(), leader.Advertise())
 			return !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE)
 		})
 		refusedWith(t, err, state.CodeRemoved)
-		eventually(t, "the removed node says so", func() bool { return strings.Contains(gone.Phase(), "was removed from the cluster") })
-		eventually(t, "others still agree", func() bool { return stays.Group(state.DefaultGroup).Standing().LeaderID != "" })
+		testutil.Eventually(t, "the removed node says so", func() bool { return strings.Contains(gone.Phase(), "was removed from the cluster") })
+		testutil.Eventually(t, "others still agree", func() bool { return stays.Group(state.DefaultGroup).Standing().LeaderID != "" })
 	})
 }
 
@@ -444,7 +433,7 @@ func TestLostLogKeepsTheNodeFromStarting(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var token pki.Token
 		lb1, _ := startFirst(t, &token)
-		eventually(t, "founded", func() bool { return lb1.State().Founded() })
+		testutil.Eventually(t, "founded", func() bool { return lb1.State().Founded() })
 		dir := lb1.dir
 		lb1.stop()
 		if err := os.RemoveAll(filepath.Join(dir, store.RaftDir)); err != nil {

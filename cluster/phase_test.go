@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // A reason to wait that comes and goes is logged once in a while, not each time.
@@ -40,7 +41,7 @@ func TestFailedBootstrapIsReported(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the reason", func() bool { return strings.Contains(m.Phase(), "192.0.2.10 is in instance default") })
+		testutil.Eventually(t, "the reason", func() bool { return strings.Contains(m.Phase(), "192.0.2.10 is in instance default") })
 		m.report(t.Context())
 		if m.Phase() == "" {
 			t.Error("the reason is gone at the next report")

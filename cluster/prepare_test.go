@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // What takes long in a hand-over is done while the addresses are still up: the votes for
@@ -12,7 +13,7 @@ import (
 func TestVotesAreOnDiskBeforeTheHandOver(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		all, _ := threeNodes(t)
-		eventually(t, "votes written ahead", func() bool {
+		testutil.Eventually(t, "votes written ahead", func() bool {
 			leader := leading(all[:]...)
 			if leader == nil {
 				return false

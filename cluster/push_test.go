@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // Each new leader of a group hears from the other nodes directly after its election, and again when
@@ -14,7 +16,7 @@ func TestGroupLeaderGetsReportsDirectly(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		all := patientNodes(t)
 		configure(t, all, instancesIn("a"))
-		eventually(t, "the group has its list", func() bool { return listed(all, map[string]string{"a": "192.0.2.1 "}) })
+		testutil.Eventually(t, "the group has its list", func() bool { return listed(all, map[string]string{"a": "192.0.2.1 "}) })
 		id, _ := all[0].State().GroupByName("a")
 		from := leading(all...)
 		from.SetHint(json.RawMessage(`"well"`))
@@ -22,7 +24,7 @@ func TestGroupLeaderGetsReportsDirectly(t *testing.T) {
 			if to == from {
 				continue
 			}
-			eventually(t, "the group has moved", func() bool {
+			testutil.Eventually(t, "the group has moved", func() bool {
 				for _, m := range all {
 					if m != to && m.Group(id).Standing().Leading {
 						t.Logf("transfer: %v", m.Group(id).Transfer(t.Context(), to.Self().NodeID, "test", false))
@@ -32,7 +34,7 @@ func TestGroupLeaderGetsReportsDirectly(t *testing.T) {
 			})
 			for _, hint := range []string{`"well"`, `"failing"`, `"well"`} {
 				from.SetHint(json.RawMessage(hint))
-				eventually(t, "a push of "+hint, func() bool {
+				testutil.Eventually(t, "a push of "+hint, func() bool {
 					elected := to.Group(id).Standing().Since
 					to.reports.mu.Lock()
 					defer to.reports.mu.Unlock()

@@ -20,6 +20,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // An overlaps watches the leases of members for two at once.
@@ -99,15 +100,15 @@ func recovered(t *testing.T, epochs bool) (survivor *member, back []*member, lea
 		t.Fatal(err)
 	}
 	token := pki.NewToken(authority)
-	eventually(t, "a token", func() bool {
+	testutil.Eventually(t, "a token", func() bool {
 		l := leading(all[:]...)
 		return l != nil && l.Apply(context.Background(), state.Command{PutToken: &state.TokenRecord{ID: token.ID, Hash: token.Hash(), Expires: time.Now().Add(time.Hour), Uses: 1}}) == nil
 	})
 	survivor = all[2]
-	eventually(t, "it is everywhere", func() bool { return len(survivor.State().Tokens) == 1 })
+	testutil.Eventually(t, "it is everywhere", func() bool { return len(survivor.State().Tokens) == 1 })
 	all[0].stop()
 	all[1].stop()
-	eventually(t, "no leader is left", func() bool { return survivor.Group(state.DefaultGroup).Standing().LeaderID == "" })
+	testutil.Eventually(t, "no leader is left", func() bool { return survivor.Group(state.DefaultGroup).Standing().LeaderID == "" })
 
 	old := survivor.Self().NodeID
 	before, err := survivor.Recover(context.Background(), nil, "lb1 and lb2 are gone")
@@ -124,7 +125,7 @@ func recovered(t *testing.T, epochs bool) (survivor *member, back []*member, lea
 	if _, err := os.Stat(filepath.Join(before, "node.json")); err != nil || survivor.Self().NodeID == old {
 		t.Errorf("what was there before: %v; the node is %s now", err, survivor.Self().NodeID)
 	}
-	eventually(t, "the survivor owns", func() bool { return owns(survivor) })
+	testutil.Eventually(t, "the survivor owns", func() bool { return owns(survivor) })
 	s := survivor.State()
 	if len(s.Instances) != 1 || len(s.Tokens) != 1 || len(s.Nodes) != 1 || len(s.Lost) != 2 || !strings.Contains(s.Moves[len(s.Moves)-1].Reason, "are gone") {
 		t.Errorf("the new epoch has %+v", s)
@@ -168,12 +169,12 @@ func TestOldMajorityDoesNotOwnAfterARecovery(t *testing.T) {
 	inRealTime(t)
 	survivor, back, leases := recovered(t, true)
 	for _, m := range back {
-		eventually(t, m.Self().Name+" finds out", func() bool {
+		testutil.Eventually(t, m.Self().Name+" finds out", func() bool {
 			f := m.Barred()
 			return f != nil && f.Kind == identity.FindingSucceeded && strings.Contains(f.Hint, "token create --replace")
 		})
 	}
-	eventually(t, "the survivor knows that they are back", func() bool { return len(survivor.Returned()) == 2 })
+	testutil.Eventually(t, "the survivor knows that they are back", func() bool { return len(survivor.Returned()) == 2 })
 	time.Sleep(2 * time.Second) // ten heartbeat timeouts, in which they would have elected
 	// Also after another start, when nobody is there to tell them.
 	survivor.stop()
@@ -203,7 +204,7 @@ func TestOldMajorityDoesNotOwnAfterARecovery(t *testing.T) {
 func TestCheckerFindsTwoOwnersWithoutRecoveryGenerations(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		_, _, leases := recovered(t, false)
-		eventually(t, "two own at once", func() bool { return leases.seen() != "" })
+		testutil.Eventually(t, "two own at once", func() bool { return leases.seen() != "" })
 	})
 }
 
@@ -221,15 +222,15 @@ func fiveNodes(t *testing.T) (all []*member, apply func(state.Command)) {
 	token := pki.NewToken(authority)
 	apply = func(c state.Command) {
 		t.Helper()
-		eventually(t, "a change", func() bool { l := leading(all...); return l != nil && l.Apply(context.Background(), c) == nil })
+		testutil.Eventually(t, "a change", func() bool { l := leading(all...); return l != nil && l.Apply(context.Background(), c) == nil })
 	}
 	apply(state.Command{PutToken: &state.TokenRecord{ID: token.ID, Hash: token.Hash(), Expires: time.Now().Add(time.Hour), Uses: 9}})
 	for _, name := range []string{"lb4", "lb5"} {
 		var leader *member
-		eventually(t, "a leader", func() bool { leader = leading(all...); return leader != nil })
+		testutil.Eventually(t, "a leader", func() bool { leader = leading(all...); return leader != nil })
 		all = append(all, joinMember(t, name, leader, token))
 	}
-	eventually(t, "five voters everywhere", func() bool {
+	testutil.Eventually(t, "five voters everywhere", func() bool {
 		for _, m := range all {
 			if voters(m) != 5 {
 				return false
@@ -249,7 +250,7 @@ func TestRecoverTakesTheNewestLog(t *testing.T) {
 	lb4, lb5 := all[3], all[4]
 	lb4.stop()
 	apply(state.Command{AddVIP: &state.VIPCommand{Instance: "default", Group: state.DefaultGroup, Address: state.Address{Prefix: netip.MustParsePrefix("192.0.2.11/24")}}})
-	eventually(t, "lb5 has it", func() bool { return len(lb5.State().Instances[0].Addresses) == 2 })
+	testutil.Eventually(t, "lb5 has it", func() bool { return len(lb5.State().Instances[0].Addresses) == 2 })
 	for _, m := range all[:3] {
 		m.stop()
 	}
@@ -258,7 +259,7 @@ func TestRecoverTakesTheNewestLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	leases.add(lb4)
-	eventually(t, "no leader is left", func() bool {
+	testutil.Eventually(t, "no leader is left", func() bool {
 		return lb5.Group(state.DefaultGroup).Standing().LeaderID == "" && lb4.Group(state.DefaultGroup).Standing().LeaderID == ""
 	})
 
@@ -285,11 +286,11 @@ func TestRecoverTakesTheNewestLog(t *testing.T) {
 	lb4 = reopened(t, lb4)
 	lb5 = reopened(t, lb5)
 	leases.add(lb4, lb5)
-	eventually(t, "both vote", func() bool { return voters(lb4) == 2 && voters(lb5) == 2 })
+	testutil.Eventually(t, "both vote", func() bool { return voters(lb4) == 2 && voters(lb5) == 2 })
 	if s := lb5.State(); len(s.Instances[0].Addresses) != 2 || len(s.Nodes) != 2 || len(s.Lost) != 3 {
 		t.Errorf("the new epoch has %+v", s)
 	}
-	eventually(t, "one owns", func() bool { return owns(lb4) || owns(lb5) })
+	testutil.Eventually(t, "one owns", func() bool { return owns(lb4) || owns(lb5) })
 	if two := leases.seen(); two != "" {
 		t.Errorf("two leases at once: %s", two)
 	}
@@ -313,7 +314,7 @@ func TestPeersComeBackToARecoveredCluster(t *testing.T) {
 			all = append(all, m)
 		}
 		leases.add(all...)
-		eventually(t, "three voters everywhere", func() bool {
+		testutil.Eventually(t, "three voters everywhere", func() bool {
 			return voters(all[0]) == 3 && voters(all[1]) == 3 && voters(all[2]) == 3
 		})
 		all[0].stop()
@@ -332,7 +333,7 @@ func TestPeersComeBackToARecoveredCluster(t *testing.T) {
 			all[i] = reopened(t, m)
 			leases.add(all[i])
 		}
-		eventually(t, "three voters again", func() bool {
+		testutil.Eventually(t, "three voters again", func() bool {
 			return voters(survivor) == 3 && voters(all[0]) == 3 && voters(all[1]) == 3
 		})
 		if own, _ := all[0].Epoch(); own != survivor.State().Epoch || len(survivor.State().Lost) != 0 {
@@ -364,12 +365,12 @@ func TestOnlyOneOfTwoConcurrentRecoveriesSurvives(t *testing.T) {
 			t.Fatal(err)
 		}
 		lb2, lb3 = reopened(t, lb2), reopened(t, lb3)
-		eventually(t, "one of the two is out", func() bool { return lb2.Barred() != nil || lb3.Barred() != nil })
+		testutil.Eventually(t, "one of the two is out", func() bool { return lb2.Barred() != nil || lb3.Barred() != nil })
 		out, in := lb2, lb3
 		if lb3.Barred() != nil {
 			out, in = lb3, lb2
 		}
-		eventually(t, "the other one owns", func() bool { return owns(in) })
+		testutil.Eventually(t, "the other one owns", func() bool { return owns(in) })
 		time.Sleep(time.Second)
 		if owns(out) || in.Barred() != nil {
 			t.Errorf("owns %v, barred %v", owns(out), in.Barred())
@@ -410,9 +411,9 @@ func TestClusterRecoversFromAnAbandonedGeneration(t *testing.T) {
 		}
 	}
 	for _, m := range all {
-		eventually(t, m.Self().Name+" is out", func() bool { return m.Barred() != nil && !owns(m) })
+		testutil.Eventually(t, m.Self().Name+" is out", func() bool { return m.Barred() != nil && !owns(m) })
 	}
-	eventually(t, "no leader is left", func() bool {
+	testutil.Eventually(t, "no leader is left", func() bool {
 		return all[1].Group(state.DefaultGroup).Standing().LeaderID == "" && all[2].Group(state.DefaultGroup).Standing().LeaderID == ""
 	})
 	if _, err := all[0].Recover(context.Background(), []string{all[1].Self().NodeID, all[2].Self().NodeID}, "test"); err != nil {
@@ -422,8 +423,8 @@ func TestClusterRecoversFromAnAbandonedGeneration(t *testing.T) {
 		all[i] = reopened(t, m)
 		leases.add(all[i])
 	}
-	eventually(t, "three voters", func() bool { return voters(all[0]) == 3 && voters(all[1]) == 3 && voters(all[2]) == 3 })
-	eventually(t, "one owns", func() bool { return owns(all[0]) || owns(all[1]) || owns(all[2]) })
+	testutil.Eventually(t, "three voters", func() bool { return voters(all[0]) == 3 && voters(all[1]) == 3 && voters(all[2]) == 3 })
+	testutil.Eventually(t, "one owns", func() bool { return owns(all[0]) || owns(all[1]) || owns(all[2]) })
 	if own, _ := all[0].Epoch(); own.Number != 2 {
 		t.Errorf("epoch %v", own)
 	}
@@ -438,7 +439,7 @@ func TestSurvivorDoesNotSpreadAGenerationBeforeItStarts(t *testing.T) {
 	inRealTime(t)
 	var token pki.Token
 	lb1, secret := startFirst(t, &token)
-	eventually(t, "founded", func() bool { return lb1.State().Founded() })
+	testutil.Eventually(t, "founded", func() bool { return lb1.State().Founded() })
 	authority, err := pki.NewAuthority(secret)
 	if err != nil {
 		t.Fatal(err)
@@ -481,7 +482,7 @@ func TestRecoveryIsRepeatedWhenItsFirstNodeDies(t *testing.T) {
 		for _, m := range []*member{all[0], all[3], all[4]} {
 			m.stop()
 		}
-		eventually(t, "no leader is left", func() bool {
+		testutil.Eventually(t, "no leader is left", func() bool {
 			return lb2.Group(state.DefaultGroup).Standing().LeaderID == "" && lb3.Group(state.DefaultGroup).Standing().LeaderID == ""
 		})
 		if _, err := lb2.Recover(context.Background(), []string{lb3.Self().NodeID}, "three are gone"); err != nil {
@@ -493,10 +494,10 @@ func TestRecoveryIsRepeatedWhenItsFirstNodeDies(t *testing.T) {
 		}
 		lb3 = reopened(t, lb3)
 		leases.add(lb3)
-		eventually(t, "lb3 owns", func() bool { return owns(lb3) })
+		testutil.Eventually(t, "lb3 owns", func() bool { return owns(lb3) })
 		lb2 = reopened(t, lb2)
 		leases.add(lb2)
-		eventually(t, "lb2 is out", func() bool { f := lb2.Barred(); return f != nil && f.Kind == identity.FindingSucceeded })
+		testutil.Eventually(t, "lb2 is out", func() bool { f := lb2.Barred(); return f != nil && f.Kind == identity.FindingSucceeded })
 		time.Sleep(time.Second)
 		if own, _ := lb3.Epoch(); own.Number != 2 || lb3.Barred() != nil || leases.seen() != "" {
 			t.Errorf("epoch %v, barred %v, two leases at once: %q", own, lb3.Barred(), leases.seen())

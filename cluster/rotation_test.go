@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 func (m *member) restarted() *member {
@@ -38,7 +39,7 @@ func rotateWithout(t *testing.T, all [3]*member) pki.Secret {
 		ids = append(ids, m.Self().NodeID)
 	}
 	all[2].stop()
-	eventually(t, "two nodes use the new secret", func() bool {
+	testutil.Eventually(t, "two nodes use the new secret", func() bool {
 		if m := leading(all[:2]...); m != nil && !m.State().Secret.Rotating {
 			t.Log(m.Apply(t.Context(), state.Command{Rotate: &state.RotateCommand{To: next.Fingerprint(), Nodes: ids}}))
 		}
@@ -98,7 +99,7 @@ func TestRotationCutsOffTheOldSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	var fingerprint string
-	eventually(t, "a rotation begins", func() bool {
+	testutil.Eventually(t, "a rotation begins", func() bool {
 		if m := leading(all[:]...); m != nil {
 			fingerprint, err = m.RotateSecret(t.Context(), false)
 			return err == nil
@@ -126,11 +127,11 @@ func TestRecoveryInMidRotationKeepsTheOldSecret(t *testing.T) {
 		_, err := survivor.RotateSecret(t.Context(), false)
 		refusedWith(t, err, state.CodeNotReady)
 		lost := all[2].restarted()
-		eventually(t, "the lost node is barred", func() bool { return lost.Barred() != nil })
+		testutil.Eventually(t, "the lost node is barred", func() bool { return lost.Barred() != nil })
 		if !slices.Contains(survivor.trust.keyring.Load().Others, old) {
 			t.Error("the old secret is gone")
 		}
-		eventually(t, "the operator's word is taken", func() bool { _, err := survivor.RotateSecret(t.Context(), true); return err == nil })
+		testutil.Eventually(t, "the operator's word is taken", func() bool { _, err := survivor.RotateSecret(t.Context(), true); return err == nil })
 		awaitRotated(t, next.Fingerprint(), survivor)
 	})
 }

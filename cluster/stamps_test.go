@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/beat"
 	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // stampedTable is the table of self at one minute. Node a leads. The reports of a, b and c have the
@@ -119,7 +120,7 @@ func TestIdleReportsTravelAsStamps(t *testing.T) {
 			return len(all[0].Reports()) == len(all)
 		}
 	}
-	eventually(t, "old reports are fresh", everywhere(func(r SeenReport) bool { return time.Since(r.Clock) > reportFresh && r.Age < reportFresh }))
+	testutil.Eventually(t, "old reports are fresh", everywhere(func(r SeenReport) bool { return time.Since(r.Clock) > reportFresh && r.Age < reportFresh }))
 	all[1].SetHint(json.RawMessage(`"failing"`))
-	eventually(t, "the change has arrived", everywhere(func(r SeenReport) bool { return r.NodeID != all[1].Self().NodeID || string(r.Hint) == `"failing"` }))
+	testutil.Eventually(t, "the change has arrived", everywhere(func(r SeenReport) bool { return r.NodeID != all[1].Self().NodeID || string(r.Hint) == `"failing"` }))
 }

@@ -30,7 +30,7 @@ func reference(t *testing.T, address string, reply func(raft.RPC)) *raft.Network
 	return trans
 }
 
-// TestRequestsAreCompatibleWithRaftsTransport: its own transport understands them, and is understood.
+// hashicorp/raft's NetworkTransport must decode the requests of outbound, and outbound must decode its replies.
 func TestRequestsAreCompatibleWithRaftsTransport(t *testing.T) {
 	at := time.Date(2026, 12, 1, 2, 3, 4, 5, time.UTC)
 	snapshot := strings.Repeat("state", 100_000)
@@ -86,7 +86,7 @@ func TestRequestsAreCompatibleWithRaftsTransport(t *testing.T) {
 	}
 }
 
-// TestConnectionIsNotReusedForAnotherNodeAtTheAddress: whoever is at an address by now is not asked for another.
+// An address can pass to another node. A pooled connection may carry requests only for the node that it was dialled for.
 func TestConnectionIsNotReusedForAnotherNodeAtTheAddress(t *testing.T) {
 	var dialled []string
 	o := newOutbound(func(node, address string, _ time.Duration) (net.Conn, error) {

@@ -7,6 +7,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/beat"
 	"github.com/raftvip/raftvip/cluster/port/internal/datagram"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 // A beat names groups by their IDs, which grow with the log and not with the operator's names.
@@ -18,7 +19,7 @@ func TestAllGroupsFitOneDatagram(t *testing.T) {
 	}
 	request := beat.AppendBeat(nil, m)
 	reply, err := new(beat.Replier).Reply(request, func(beat.Led) beat.Result { return beat.Result{Term: term, LastLog: index} })
-	must(t, err)
+	testutil.Must(t, err)
 	if max(len(request), len(reply)) > datagram.MaxMessage {
 		t.Errorf("the beat has %d bytes and its reply %d; a datagram holds %d", len(request), len(reply), datagram.MaxMessage)
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -27,17 +28,10 @@ type routedLab struct {
 	hostA, hostB, router *netlab.Host
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func (l *routedLab) shell(h *netlab.Host, script string) string {
 	l.t.Helper()
 	out, err := h.Exec(l.t.Context(), "sh", "-ec", script)
-	must(l.t, err)
+	testutil.Must(l.t, err)
 	return out
 }
 
@@ -49,14 +43,14 @@ func newRoutedLab(t *testing.T) *routedLab {
 	// Every kernel has reno. Like the usual cubic, it sends more until a packet is lost.
 	l.shell(l.hostA, "ip route add "+l.hostB.Addr4(netlab.Front).String()+" via "+l.router.Addr4(netlab.Front).String()+" congctl reno")
 	authority, err := pki.NewAuthority(pki.NewSecret())
-	must(t, err)
+	testutil.Must(t, err)
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	run := func(name string, h *netlab.Host) *Port {
 		var ln net.Listener
 		var config net.ListenConfig
 		config.SetMultipathTCP(false)
-		must(t, h.Do(func() (err error) { ln, err = config.Listen(t.Context(), "tcp", ":7355"); return err }))
+		testutil.Must(t, h.Do(func() (err error) { ln, err = config.Listen(t.Context(), "tcp", ":7355"); return err }))
 		p := New(ln, pki.NewCredentials(authority, name, nil), slog.New(slog.DiscardHandler), func(string, string) error { return nil },
 			func(string) string { return "" }, func(ip netip.Addr) bool { return ip != l.router.Addr4(netlab.Front) })
 		dial := p.DialTCP
@@ -86,17 +80,17 @@ func TestSnapshotLeavesTheQueueOfASlowLinkShort(t *testing.T) {
 	const size = 512 << 10
 	layer := l.b.Layer("g")
 	out, err := l.a.Layer("g").Dial("b", portAt(l.hostB.Addr4(netlab.Front)), time.Minute)
-	must(t, err)
+	testutil.Must(t, err)
 	in, err := layer.Accept()
-	must(t, err)
-	must(t, in.SetDeadline(time.Now().Add(time.Minute)))
+	testutil.Must(t, err)
+	testutil.Must(t, in.SetDeadline(time.Now().Add(time.Minute)))
 	sent := make(chan error, 1)
 	go func() { _, err := out.Write(make([]byte, size)); sent <- err }()
 	_, err = io.CopyN(io.Discard, in, size)
-	must(t, errors.Join(err, out.Close(), <-sent))
+	testutil.Must(t, errors.Join(err, out.Close(), <-sent))
 
 	var queues []struct{ Bytes, Drops int }
-	must(t, json.Unmarshal([]byte(l.shell(l.router, "tc -s -j qdisc show dev eth0 root")), &queues))
+	testutil.Must(t, json.Unmarshal([]byte(l.shell(l.router, "tc -s -j qdisc show dev eth0 root")), &queues))
 	if len(queues) != 1 || queues[0].Bytes < size || queues[0].Drops > 0 {
 		t.Errorf("the router's queue: %+v, want the whole snapshot without an overflow", queues)
 	}
@@ -112,10 +106,10 @@ func TestHandshakesOfMembersHavePriority(t *testing.T) {
 	}
 	for _, ip := range []netip.Addr{l.hostB.Addr4(netlab.Front), l.hostB.Addr6(netlab.Front)} {
 		_, err := l.a.DialNode(t.Context(), pki.ProtoBeat, portAt(ip), "b")
-		must(t, err)
+		testutil.Must(t, err)
 	}
 
-	must(t, l.router.Do(func() error {
+	testutil.Must(t, l.router.Do(func() error {
 		stranger, err := net.Dial("tcp", portAt(l.hostB.Addr4(netlab.Front)))
 		if err != nil {
 			return err
@@ -135,10 +129,10 @@ func TestConnectionWithDatagramsOutlastsTCPRetries(t *testing.T) {
 	for i := range conns {
 		var err error
 		conns[i], err = l.a.DialNode(t.Context(), pki.ProtoBeat, portAt(l.hostB.Addr4(netlab.Front)), "b")
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	with, without := conns[0].(*Conn), conns[1]
-	must(t, l.hostA.Do(func() error {
+	testutil.Must(t, l.hostA.Do(func() error {
 		path, err := with.Datagrams()
 		if err == nil {
 			t.Cleanup(func() { path.Close() })
@@ -149,11 +143,11 @@ func TestConnectionWithDatagramsOutlastsTCPRetries(t *testing.T) {
 	l.shell(l.hostA, "sysctl -w net.ipv4.tcp_retries2=1")
 	for _, conn := range conns {
 		_, err := conn.Write([]byte{0})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	expect := func(conn net.Conn, within time.Duration, want error) {
 		t.Helper()
-		must(t, conn.SetReadDeadline(time.Now().Add(within)))
+		testutil.Must(t, conn.SetReadDeadline(time.Now().Add(within)))
 		if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}

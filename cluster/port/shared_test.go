@@ -237,17 +237,17 @@ func TestBeatsDoNotWaitForAThrottledSnapshot(t *testing.T) {
 	n := newTenant(t, s, "a")
 	n.port.throttle.take(3600 * throttleRate)
 	out, err := tls.Dial("tcp", s.ln.Addr().String(), n.creds.Client(pki.ProtoBeat, ""))
-	must(t, err)
+	testutil.Must(t, err)
 	defer out.Close()
 	_, err = out.Write([]byte{0})
-	must(t, err)
+	testutil.Must(t, err)
 	in, err := n.port.Beats.Accept()
-	must(t, err)
+	testutil.Must(t, err)
 	read := make(chan error, 1)
 	go func() { _, err := in.Read(make([]byte, 1)); read <- err }()
 	select {
 	case err := <-read:
-		must(t, err)
+		testutil.Must(t, err)
 	case <-time.After(20 * time.Second):
 		t.Error("the beat waits for the limit of the other connections")
 	}

@@ -166,9 +166,9 @@ func post(t *testing.T, h http.Handler, path string, body []byte) (refusal *stat
 // found makes dir that of a cluster of one node, as raftvip init does.
 func found(t *testing.T, dir string) {
 	t.Helper()
-	must(t, os.RemoveAll(dir))
-	must(t, os.Mkdir(dir, 0o700))
-	must(t, os.WriteFile(filepath.Join(dir, "conf"), []byte(`raft {
+	testutil.Must(t, os.RemoveAll(dir))
+	testutil.Must(t, os.Mkdir(dir, 0o700))
+	testutil.Must(t, os.WriteFile(filepath.Join(dir, "conf"), []byte(`raft {
     listen 192.0.2.1:7355
     heartbeat_timeout 100ms
     guard nft
@@ -182,11 +182,11 @@ vrrp_instance V {
 }
 `), 0o600))
 	data, err := store.OpenDataDir(filepath.Join(dir, "data"))
-	must(t, err)
+	testutil.Must(t, err)
 	defer data.Close()
 	secret := pki.NewSecret()
 	id := store.Identity{ClusterID: secret.ClusterID(), NodeID: nodeID, Name: "lb1", Origin: store.OriginInit}
-	must(t, data.Create(id, secret, store.Cache{}, &store.Seed{}))
+	testutil.Must(t, data.Create(id, secret, store.Cache{}, &store.Seed{}))
 }
 
 type running struct {
@@ -203,7 +203,7 @@ func start(t *testing.T, dir string) *running {
 	d, err := New(configfile.Settings{
 		ConfigPath: filepath.Join(dir, "conf"), DataDir: filepath.Join(dir, "data"), Socket: filepath.Join(dir, "socket"),
 	}, Linux(testutil.Logger(t, "lb1")))
-	must(t, err)
+	testutil.Must(t, err)
 	r := &running{Daemon: d, members: d.member.Peers, done: make(chan error, 1)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	ready := make(chan struct{})
@@ -228,7 +228,7 @@ func start(t *testing.T, dir string) *running {
 func (r *running) stop(t testing.TB) {
 	t.Helper()
 	r.cancel()
-	must(t, <-r.done)
+	testutil.Must(t, <-r.done)
 }
 
 // decided is the part of the state that only requests change.
@@ -236,13 +236,6 @@ func (r *running) decided(t *testing.T) string {
 	t.Helper()
 	s := r.node.State()
 	text, err := json.Marshal([]any{s.Instances, s.Nodes, s.Tokens, s.GroupDrains, s.Heartbeat.Configured})
-	must(t, err)
+	testutil.Must(t, err)
 	return string(text)
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

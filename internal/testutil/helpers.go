@@ -24,7 +24,7 @@ func Receive[T any](t *testing.T, c <-chan T, what string) T {
 }
 
 // Eventually polls a condition, and fails the test if it does not come true.
-func Eventually(t *testing.T, what string, ok func() bool) {
+func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -78,7 +78,7 @@ func WriteFile(t *testing.T, path, text string, mode os.FileMode) string {
 }
 
 // Must ends the test if err is not nil.
-func Must(t *testing.T, err error) {
+func Must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

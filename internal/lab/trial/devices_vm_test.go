@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -34,7 +35,7 @@ func TestFrozenOwnerIsSilentOnEveryDeviceKind(t *testing.T) {
 				}
 				netlab.MustHoldP1(t, r.Prober)
 				// Answers of the devices beneath eth0 are seen only where they arrive.
-				must(t, netlab.CheckP1(r.Prober.Answers(), vmInterval).Err())
+				testutil.Must(t, netlab.CheckP1(r.Prober.Answers(), vmInterval).Err())
 			})
 		}
 	}
@@ -53,7 +54,7 @@ func bondFailsOver(t *testing.T, r *Rig) {
 }
 
 // TestNetemMeasuresABadNetwork measures what a bad network between the nodes costs while all of them are well, beside
-// keepalived at about the same detection time, and logs the rows of docs/dev/testing.md. It
+// keepalived at about the same detection time, and logs the results as rows. It
 // fails if raftvip has two owners, or does not settle when the network is well again.
 func TestNetemMeasuresABadNetwork(t *testing.T) {
 	const lasts, interval = 20 * time.Second, 20 * time.Millisecond
@@ -71,7 +72,7 @@ func TestNetemMeasuresABadNetwork(t *testing.T) {
 				r := open(t, p, Setup{V4: 1, PeerNetwork: true, Interval: interval})
 				row := "| " + p.Name()
 				for _, netem := range impairments {
-					must(t, r.Lab.Impair(t.Context(), netlab.Peer, netem))
+					testutil.Must(t, r.Lab.Impair(t.Context(), netlab.Peer, netem))
 					from := boottime.Now()
 					time.Sleep(lasts)
 					answers := r.Prober.Since(from)
@@ -81,9 +82,9 @@ func TestNetemMeasuresABadNetwork(t *testing.T) {
 					}
 					row += fmt.Sprintf(" | %d / %d / %d", takeovers(answers, r.Lab.Node(0).Name(), 5*interval/2),
 						silent.Milliseconds(), netlab.CheckP1(answers, interval).Overlap.Milliseconds())
-					must(t, r.Lab.Repair(t.Context(), netlab.Peer))
+					testutil.Must(t, r.Lab.Repair(t.Context(), netlab.Peer))
 					_, err := r.Settle(t.Context())
-					must(t, err)
+					testutil.Must(t, err)
 				}
 				t.Log(row + " |")
 				if r.System.Strict() {

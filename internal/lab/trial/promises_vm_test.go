@@ -14,35 +14,29 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/lab/e2e"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 // vmInterval is how often a guest probes: each millisecond would be most of what it does.
 const vmInterval = 10 * time.Millisecond
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func named(t *testing.T, names ...string) []Fault {
 	t.Helper()
 	faults, err := Find(names...)
-	must(t, err)
+	testutil.Must(t, err)
 	return faults
 }
 
 func mustTry(t *testing.T, r *Rig, f Fault) Result {
 	t.Helper()
 	res, err := r.Try(t.Context(), f, 500*time.Millisecond)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Logf("%s: %s -> %s -> %s, gap %v", f.Name, res.From, res.During, res.To, res.Gap)
 	return res
 }
 
-// TestPromisesHoldWithEveryGuard judges each promise of docs/dev/testing.md with each guard, by the same faults.
+// TestPromisesHoldWithEveryGuard judges each promise of docs/safety.md with each guard, by the same faults.
 func TestPromisesHoldWithEveryGuard(t *testing.T) {
 	for _, guard := range []string{"bpf-tcx", "bpf-clsact", "nft", "lifetime"} {
 		t.Run(guard, func(t *testing.T) {
@@ -79,24 +73,24 @@ func TestPromisesHoldWithEveryGuard(t *testing.T) {
 func sameAddresses(t *testing.T, r *Rig, nodes []*e2e.Node) {
 	added := r.Lab.VIP4(101)
 	_, err := nodes[2].Must(t.Context(), "vip", "add", added.String()+"/24@eth0")
-	must(t, err)
-	must(t, waitFor(t.Context(), time.Minute, "one list on all nodes", func() error {
+	testutil.Must(t, err)
+	testutil.Must(t, waitFor(t.Context(), time.Minute, "one list on all nodes", func() error {
 		lists := make([][]api.VIP, len(nodes))
 		for i, n := range nodes {
-			must(t, api.NewClient(n.Socket).Call(t.Context(), api.PathVIPs, struct{}{}, &lists[i]))
+			testutil.Must(t, api.NewClient(n.Socket).Call(t.Context(), api.PathVIPs, struct{}{}, &lists[i]))
 			if len(lists[i]) != len(r.Addresses)+1 || !reflect.DeepEqual(lists[i], lists[0]) {
 				return fmt.Errorf("%+v", lists)
 			}
 		}
 		return nil
 	}))
-	must(t, r.System.(*raftvip).cluster.WaitHeldBy(t.Context(), nodes[0], added))
+	testutil.Must(t, r.System.(*raftvip).cluster.WaitHeldBy(t.Context(), nodes[0], added))
 }
 
 func movesAreExplained(t *testing.T, nodes []*e2e.Node, want int) {
 	for _, n := range nodes {
 		all, err := n.History(t.Context())
-		must(t, err)
+		testutil.Must(t, err)
 		explained := slices.DeleteFunc(slices.Clone(all), func(m api.Move) bool { return m.From == "" || m.From == m.To || m.Reason == "" })
 		if len(explained) < want {
 			t.Errorf("%s explains %d of %d moves: %+v", n.Name, len(explained), want, all)
@@ -106,12 +100,12 @@ func movesAreExplained(t *testing.T, nodes []*e2e.Node, want int) {
 
 func badFileChangesNothing(t *testing.T, r *Rig, owner *e2e.Node) {
 	_, err := owner.WriteFile("raftvip.conf", "vrrp_instance V1 {\n    priority 3000\n}\n")
-	must(t, err)
+	testutil.Must(t, err)
 	if _, err := owner.Must(t.Context(), "reload"); err == nil || !strings.Contains(err.Error(), "raftvip.conf:2") {
 		t.Errorf("reload: %v", err)
 	}
 	_, err = r.Settle(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 }
 
 // TestClockStepsDoNotDisturbOwnership steps the wall clock of all nodes: the owner goes on answering, and is replaced
@@ -123,7 +117,7 @@ func TestClockStepsDoNotDisturbOwnership(t *testing.T) {
 	for _, by := range []time.Duration{time.Hour, -2 * time.Hour, 3 * year, -20 * year, 17*year + time.Hour} {
 		t.Run(by.String(), func(t *testing.T) {
 			before, err := r.System.(Elector).Election(t.Context(), r.Lab.Node(0))
-			must(t, errors.Join(err, netlab.StepClock(by)))
+			testutil.Must(t, errors.Join(err, netlab.StepClock(by)))
 			from := boottime.Now()
 			time.Sleep(3 * time.Second)
 			if silences := netlab.Silences(r.Prober.Since(from), r.VIPs, from, boottime.Now(), 5*vmInterval); len(silences) > 0 {

@@ -130,8 +130,8 @@ func TestPurePackagesUseOnlyTheStandardLibrary(t *testing.T) {
 		reason string
 	}{
 		{"cluster/lease", true, "the arithmetic that makes ownership exclusive is pure, so that it can be read, modelled and tested without a cluster"},
-		{"cluster/identity", true, "who holds an identity follows from what was told, whatever tells it"},
-		{"internal/policy", true, "who should own is a pure function of the hints: it has no way to make anybody owner"},
+		{"cluster/identity", true, "the rules for duplicate identities must not depend on a transport"},
+		{"internal/policy", true, "the policy is a pure function of the health reports, and must not grant ownership"},
 		{"internal/config/syntax", true, "the language is read without knowing what it is for, so that tools and fuzzers can use it alone"},
 		{"vrrpcompat", false, "packets and elections are pure; the sockets are in vrrpcompat/vrrpnet"},
 	}
@@ -157,17 +157,17 @@ func TestPurePackagesUseOnlyTheStandardLibrary(t *testing.T) {
 
 func TestClusterAndVipDoNotImportEachOther(t *testing.T) {
 	rules := []struct{ path, not, reason string }{
-		{"vip", "cluster", "what puts an address on an interface is told until when, never by whom or why"},
+		{"vip", "cluster", "vip takes only a deadline, and must not depend on its source"},
 		{"cluster", "vip", "the lease is decided without knowing what it is for; it reaches the addresses through internal/owner alone"},
 		{"internal/testutil/netlab", "vip", "the judge of a test must not share code with what it judges"},
 		{"internal/testutil/netlab", "cluster", "the judge of a test must not share code with what it judges"},
 		{"vrrpcompat", "cluster", "a virtual router is told whether it may speak, never how that was decided; internal/vrrp tells it"},
 		{"vrrpcompat", "vip", "what a virtual router decides reaches the addresses through internal/vrrp alone"},
 		{"cluster", "vrrpcompat", "the lease is decided without knowing what it is for"},
-		{"vip", "vrrpcompat", "what puts an address on an interface is told until when, never by whom or why"},
-		{"internal/hook", "vip", "who tells others of an owner has nothing that could change it"},
-		{"internal/hook", "cluster/group", "who tells others of an owner has nothing that could change it"},
-		{"internal/hook", "internal/owner", "who tells others of an owner has nothing that could change it"},
+		{"vip", "vrrpcompat", "vip takes only a deadline, and must not depend on its source"},
+		{"internal/hook", "vip", "hooks report ownership, and must not be able to change it"},
+		{"internal/hook", "cluster/group", "hooks report ownership, and must not be able to change it"},
+		{"internal/hook", "internal/owner", "hooks report ownership, and must not be able to change it"},
 		{"internal/testutil/netlab", "vrrpcompat", "the judge of a test must not share code with what it judges"},
 	}
 	for _, p := range list(t) {
@@ -207,38 +207,39 @@ func TestDaemonLinksNoCloudSDK(t *testing.T) {
 	}
 }
 
+// leaseReaders may depend on cluster/group, and on vip as well. TestOnlyListedPackagesCanOpenAGate limits what they may use.
+var leaseReaders = []string{
+	"internal/owner",               // turns a lease into addresses
+	"internal/server",              // reports both through the API
+	"internal/daemon/grouprunner",  // builds the owner of each group
+	"internal/daemon/reporting",    // passes the status to metrics and hooks
+	"internal/daemon/tiebreak",     // builds the tie-breakers of a pair
+	"internal/daemon",              // joins the parts
+	"internal/daemon/member",       // opens a node and its API server
+	"internal/node/snapshot",       // copies the owner's state for display
+	"internal/witness",             // hands over each group that it leads
+	"internal/cli",                 // wires the daemon up
+	"cmd/raftvip",                  // calls internal/cli
+	"internal/lab/e2e",             // test code: looks at the whole product
+	"internal/lab/cmd/chaos",       // test code: the same, beside keepalived
+	"internal/lab/trial",           // test code: the trials of that
+	"internal/lab/cmd/sim",         // test code: runs whole daemons
+	"internal/lab/differential",    // test code: the same
+	"internal/testutil/daemontest", // test code: the same
+}
+
 // TestClusterPackagesImportOnlyLowerLayers: authority flows down the list of cluster/DESIGN.md, "Parts".
 func TestClusterPackagesImportOnlyLowerLayers(t *testing.T) {
 	rules := []struct{ path, not, reason string }{
-		{"cluster/state", "cluster/store", "what the nodes agree on does not depend on a node"},
-		{"cluster/state", "cluster/port", "what the nodes agree on does not depend on a node"},
-		{"cluster/state", "cluster/group", "what the nodes agree on grants nothing"},
-		{"cluster/beat", "cluster/state", "what carries heartbeats knows of no rule"},
-		{"cluster/beat", "cluster/group", "what carries heartbeats knows of no rule"},
-		{"cluster/store", "cluster/port", "what was written is read without the network"},
-		{"cluster/store", "cluster/group", "what was written is read without Raft"},
-		{"cluster/port", "cluster/store", "what carries messages does not know what is in them"},
-		{"cluster/port", "cluster/group", "what carries messages does not know what is in them"},
-	}
-	groups := []string{
-		"cluster",                      // opens them
-		"internal/owner",               // owns by their lease
-		"internal/server",              // tells operators of it, and asks the members; TestOnlyListedPackagesCanOpenAGate holds it to that
-		"internal/daemon/grouprunner",  // builds the owner of each group
-		"internal/daemon/reporting",    // tells observers what operators are told; TestOnlyListedPackagesCanOpenAGate holds it to that
-		"internal/daemon/tiebreak",     // builds the tie-breakers of a pair, and has no gate: TestOnlyListedPackagesCanOpenAGate
-		"internal/daemon",              // joins the parts
-		"internal/daemon/member",       // opens a node and its API server, and has no gate: TestOnlyListedPackagesCanOpenAGate
-		"internal/node/snapshot",       // has what an owner last showed, and no gate: TestOnlyListedPackagesCanOpenAGate
-		"internal/witness",             // hands over what it is elected to lead, and has no gate: TestOnlyListedPackagesCanOpenAGate
-		"internal/cli",                 // wires the daemon up
-		"cmd/raftvip",                  // calls internal/cli
-		"internal/lab/e2e",             // test code: looks at the whole product
-		"internal/lab/cmd/chaos",       // test code: the same, beside keepalived
-		"internal/lab/trial",           // test code: the trials of that
-		"internal/lab/cmd/sim",         // test code: runs whole daemons
-		"internal/lab/differential",    // test code: the same
-		"internal/testutil/daemontest", // test code: the same
+		{"cluster/state", "cluster/store", "the replicated state must not depend on one node's disk or network"},
+		{"cluster/state", "cluster/port", "the replicated state must not depend on one node's disk or network"},
+		{"cluster/state", "cluster/group", "the replicated state must not grant a lease"},
+		{"cluster/beat", "cluster/state", "the transport of heartbeats must not depend on the lease rules or the state"},
+		{"cluster/beat", "cluster/group", "the transport of heartbeats must not depend on the lease rules or the state"},
+		{"cluster/store", "cluster/port", "stored data must be readable without the network"},
+		{"cluster/store", "cluster/group", "stored data must be readable without Raft"},
+		{"cluster/port", "cluster/store", "the transport must not depend on the content of its messages"},
+		{"cluster/port", "cluster/group", "the transport must not depend on the content of its messages"},
 	}
 	for _, p := range list(t) {
 		all := append(slices.Clone(p.deps), p.tests...)
@@ -247,8 +248,8 @@ func TestClusterPackagesImportOnlyLowerLayers(t *testing.T) {
 				t.Errorf("%s uses %s: %s", p.path, strings.Join(bad, ", "), rule.reason)
 			}
 		}
-		if len(using(all, "cluster/group")) > 0 && !among(p.path, groups) {
-			t.Errorf("%s uses cluster/group: only what owns may see a lease", p.path)
+		if len(using(all, "cluster/group")) > 0 && !within(p.path, "cluster") && !among(p.path, leaseReaders) {
+			t.Errorf("%s uses cluster/group: only the packages in leaseReaders may read a lease", p.path)
 		}
 	}
 }
@@ -257,28 +258,8 @@ func TestClusterPackagesImportOnlyLowerLayers(t *testing.T) {
 // and of the cluster its replicated state only, which grants nothing.
 func TestOnlyOwnerImportsBothLeaseAndAddresses(t *testing.T) {
 	const reason = "authority flows one way, from the lease to the addresses, in one place that can be read"
-	exempt := []string{
-		"internal/owner",               // joins them
-		"internal/server",              // tells operators of both; TestOnlyListedPackagesCanOpenAGate holds it to that
-		"internal/daemon/grouprunner",  // builds the owner of each group
-		"internal/daemon/reporting",    // tells observers what operators are told; TestOnlyListedPackagesCanOpenAGate holds it to that
-		"internal/daemon/tiebreak",     // builds the tie-breakers of a pair, and has no gate: TestOnlyListedPackagesCanOpenAGate
-		"internal/daemon",              // joins the parts
-		"internal/daemon/member",       // opens a node and its API server, and has no gate: TestOnlyListedPackagesCanOpenAGate
-		"internal/node/snapshot",       // has what an owner last showed, and no gate: TestOnlyListedPackagesCanOpenAGate
-		"internal/witness",             // tells operators that it has no address
-		"internal/cli",                 // wires the daemon up, and cleans addresses up without it
-		"cmd/raftvip",                  // calls internal/cli
-		"internal/lab/e2e",             // test code: looks at the whole product
-		"internal/lab/cmd/chaos",       // test code: the same, beside keepalived
-		"internal/lab/trial",           // test code: the trials of that
-		"internal/lab/cmd/sim",         // test code: runs whole daemons
-		"internal/lab/differential",    // test code: the same
-		"internal/testutil/daemontest", // test code: the same
-		"internal/daemon/twocards",     // test code: the same
-	}
 	for _, p := range list(t) {
-		if among(p.path, exempt) {
+		if among(p.path, leaseReaders) || p.path == "internal/daemon/twocards" { // it holds only tests
 			continue
 		}
 		both := append(slices.Clone(p.deps), p.tests...)
@@ -291,21 +272,21 @@ func TestOnlyOwnerImportsBothLeaseAndAddresses(t *testing.T) {
 	}
 }
 
-// TestSafetyCoreImportsNoHealthChecks: what leads from the lease to the addresses does not see what
-// advises it. Of advice the owner takes what internal/policy makes of it.
+// TestSafetyCoreImportsNoHealthChecks: the code between the lease and the addresses must not depend on health checks.
+// The owner gets their results only as decisions of internal/policy.
 func TestSafetyCoreImportsNoHealthChecks(t *testing.T) {
 	authority := []string{"cluster", "internal/pair", "internal/owner", "vip"}
 	all := list(t)
 	for advice, reason := range map[string]string{
 		"internal/check":              "a check that hangs or lies can move the group, and nothing else",
-		"internal/node/health":        "what a member says of itself, true or not, permits nothing",
-		"internal/policy":             "who should own is not who may",
-		"internal/placement":          "where an address belongs does not say that it may be there",
+		"internal/node/health":        "a health report must not grant ownership",
+		"internal/policy":             "the policy prefers an owner, but only the lease permits one",
+		"internal/placement":          "the choice of an interface must not grant ownership",
 		"internal/vrrp":               "a virtual router can keep an address down, and says so when it is asked",
-		"internal/hook":               "an owner waits for nobody who is told of it",
-		"internal/server":             "what an operator asks for is judged by those who decide",
-		"internal/daemon/grouprunner": "what builds an owner is not a part of it",
-		"internal/daemon":             "what builds the parts is not one of them",
+		"internal/hook":               "the owner must not wait for a hook",
+		"internal/server":             "the API calls the safety core, never the reverse",
+		"internal/daemon/grouprunner": "grouprunner assembles the safety core, never the reverse",
+		"internal/daemon":             "the daemon assembles the safety core, never the reverse",
 	} {
 		for _, p := range all {
 			if !among(p.path, authority) {
@@ -321,43 +302,43 @@ func TestSafetyCoreImportsNoHealthChecks(t *testing.T) {
 	}
 }
 
-// TestInternalPackagesHaveOnlyListedImporters: the rooms of the daemon are entered by those that are named here.
+// TestInternalPackagesHaveOnlyListedImporters: each of these packages may be imported directly only by those in its row.
 func TestInternalPackagesHaveOnlyListedImporters(t *testing.T) {
 	all := list(t)
-	for room, rule := range map[string]struct {
+	for imported, rule := range map[string]struct {
 		by     []string
 		reason string
 	}{
-		"internal/owner":       {[]string{"internal/node/snapshot", "internal/daemon/reporting", "internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness"}, "what owns is built in one place, and looked at and asked to move in one other"},
-		"internal/owner/gates": {[]string{"internal/vrrp", "internal/daemon/grouprunner"}, "whoever has the gates of a group can renew its deadline"},
-		"internal/pair":        {[]string{"cluster", "cluster/group", "internal/pair/lan", "internal/pair/cloud", "internal/daemon/tiebreak", "internal/lab/compat"}, "whoever has the Vote can grant the third vote, and a lease from the LAN"},
+		"internal/owner":       {[]string{"internal/node/snapshot", "internal/daemon/reporting", "internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness"}, "grouprunner builds the owner; the other listed packages only read it or request a move"},
+		"internal/owner/gates": {[]string{"internal/vrrp", "internal/daemon/grouprunner"}, "a group's gates can extend its deadline in the kernel"},
+		"internal/pair":        {[]string{"cluster", "cluster/group", "internal/pair/lan", "internal/pair/cloud", "internal/daemon/tiebreak", "internal/lab/compat"}, "pair.Vote can grant the third vote, and a lease from the LAN"},
 		"internal/node/health": {[]string{"internal/server", "internal/server/outage", "internal/daemon/grouprunner", "internal/daemon", "internal/witness", "internal/node/knock"},
-			"hints are advice: they reach the owner as what the policy makes of them"},
+			"health reports must reach the owner only through the policy"},
 		"internal/dataplane/loopback": {[]string{"internal/daemon/grouprunner", "internal/cli"}, "its addresses answer without a lease"},
 		"internal/placement":          {[]string{"internal/dataplane", "internal/dataplane/loopback", "internal/node/configfile", "internal/vrrp", "internal/daemon/grouprunner", "internal/daemon/member", "internal/daemon/reporting", "internal/server", "internal/daemon", "internal/daemon/twocards", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
-		"internal/vrrp":               {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon"}, "the owner asks for consent, and does not know whose"},
-		"internal/dataplane":          {[]string{"internal/daemon/grouprunner", "internal/daemon", "internal/cli"}, "whoever holds the kernel can put an address on it"},
-		"internal/hook":               {[]string{"internal/daemon/reporting", "internal/monitor/dump"}, "observers are given what is, in one place"},
-		"internal/daemon/grouprunner": {[]string{"internal/daemon/reporting", "internal/daemon"}, "what owns is asked by operators through what they are given of it"},
-		"internal/node/configfile":    {[]string{"internal/daemon/startup", "internal/daemon", "internal/cli", "internal/cli/migrate"}, "the parts are given what the file says, not how it is read"},
-		"internal/sys/systemd":        {[]string{"internal/daemon/startup", "internal/daemon/reporting", "internal/daemon", "internal/cli"}, "only what knows how the daemon is tells the service manager"},
-		"internal/server":             {[]string{"internal/daemon/reporting", "internal/daemon/member", "internal/daemon", "internal/witness", "internal/cli"}, "nothing depends on what operators ask"},
-		"internal/daemon":             {[]string{"internal/cli"}, "nothing depends on how the parts are joined"},
-		"internal/witness":            {[]string{"internal/cli"}, "nothing depends on how the parts are joined"},
+		"internal/vrrp":               {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon"}, "the owner reaches VRRP only through an interface"},
+		"internal/dataplane":          {[]string{"internal/daemon/grouprunner", "internal/daemon", "internal/cli"}, "the data plane can add addresses to the kernel"},
+		"internal/hook":               {[]string{"internal/daemon/reporting", "internal/monitor/dump"}, "only reporting passes the node's state to hooks"},
+		"internal/daemon/grouprunner": {[]string{"internal/daemon/reporting", "internal/daemon"}, "the API reaches a group's runner only through an interface"},
+		"internal/node/configfile":    {[]string{"internal/daemon/startup", "internal/daemon", "internal/cli", "internal/cli/migrate"}, "other packages take a parsed configuration"},
+		"internal/sys/systemd":        {[]string{"internal/daemon/startup", "internal/daemon/reporting", "internal/daemon", "internal/cli"}, "only packages that know the daemon's state may notify systemd"},
+		"internal/server":             {[]string{"internal/daemon/reporting", "internal/daemon/member", "internal/daemon", "internal/witness", "internal/cli"}, "lower layers must not depend on the API server"},
+		"internal/daemon":             {[]string{"internal/cli"}, "only the command line may start a daemon or a witness"},
+		"internal/witness":            {[]string{"internal/cli"}, "only the command line may start a daemon or a witness"},
 	} {
 		for _, p := range all {
-			if p.path == room || within(p.path, "internal/lab/e2e") || within(p.path, "internal/lab/cmd/chaos") || p.path == "internal/lab/trial" || p.path == "internal/lab/cmd/sim" || p.path == "internal/testutil/daemontest" {
+			if p.path == imported || within(p.path, "internal/lab/e2e") || within(p.path, "internal/lab/cmd/chaos") || p.path == "internal/lab/trial" || p.path == "internal/lab/cmd/sim" || p.path == "internal/testutil/daemontest" {
 				continue
 			}
-			if slices.Contains(slices.Concat(p.uses, p.tests), module+room) && !slices.Contains(rule.by, p.path) {
-				t.Errorf("%s imports %s: %s", p.path, room, rule.reason)
+			if slices.Contains(slices.Concat(p.uses, p.tests), module+imported) && !slices.Contains(rule.by, p.path) {
+				t.Errorf("%s imports %s: %s", p.path, imported, rule.reason)
 			}
 		}
 	}
 }
 
-// TestOnlyListedPackagesCanOpenAGate: who sees both the lease and the addresses, or builds what does, is not yet
-// who lets an address answer. The names that do are used in few places.
+// TestOnlyListedPackagesCanOpenAGate: an import of vip or cluster/group is no permission to make an address answer.
+// Only the listed packages may use the identifiers that can do so.
 func TestOnlyListedPackagesCanOpenAGate(t *testing.T) {
 	grants := map[string][]string{
 		"vip":           {"Gate", "NewGate", "ShutAll", "Keeper", "NewKeeper", "KeeperConfig", "Holding", "SetAll", "Want", "Wanted"},
@@ -365,9 +346,9 @@ func TestOnlyListedPackagesCanOpenAGate(t *testing.T) {
 		"vip/guard":     {"Open", "Guard"},
 	}
 	may := []string{
-		"cluster", "vip", // are what the names are of
+		"cluster", "vip", // define these identifiers
 		"internal/dataplane",                                                                         // opens the guard, and makes gates and the keeper
-		"internal/daemon/grouprunner",                                                                // joins a lease, its gate and what stands beneath
+		"internal/daemon/grouprunner",                                                                // connects a lease to its gate
 		"internal/owner",                                                                             // opens the gate by the lease, and says what is wanted
 		"internal/vrrp",                                                                              // has gates of its own beneath that, and those without a lease
 		"internal/daemon",                                                                            // makes the keeper of instances without a lease
@@ -386,7 +367,7 @@ func TestOnlyListedPackagesCanOpenAGate(t *testing.T) {
 			for of, names := range grants {
 				for _, name := range selected(t, file, module+of) {
 					if slices.Contains(names, name) {
-						t.Errorf("%s uses %s of %s: it can let an address answer, and %s is not to", file, name, of, p.path)
+						t.Errorf("%s uses %s of %s: that can make an address answer, which %s must not do", file, name, of, p.path)
 					}
 				}
 			}
@@ -422,8 +403,8 @@ func selected(t *testing.T, file, path string) []string {
 	return names
 }
 
-// TestMonitoringCannotChangeOwnership: what only shows what a node is cannot change it, and nothing
-// that owns waits for it.
+// TestMonitoringCannotChangeOwnership: monitoring must not change a node's state, and the owner
+// must not wait for monitoring.
 func TestMonitoringCannotChangeOwnership(t *testing.T) {
 	all := list(t)
 	for _, observer := range []string{"internal/monitor/metrics", "internal/monitor/statuspage", "internal/monitor/dump"} {
@@ -431,13 +412,13 @@ func TestMonitoringCannotChangeOwnership(t *testing.T) {
 			if p.path == observer {
 				for _, not := range []string{"cluster/group", "cluster/store", "internal/owner", "internal/server", "vip"} {
 					if bad := using(p.uses, not); len(bad) > 0 {
-						t.Errorf("%s uses %s: an observer sees what operators are told, and has no way to change it", p.path, strings.Join(bad, ", "))
+						t.Errorf("%s uses %s: monitoring may read only the status that the API reports", p.path, strings.Join(bad, ", "))
 					}
 				}
 				continue
 			}
 			if bad := using(append(slices.Clone(p.uses), p.tests...), observer); len(bad) > 0 && p.path != "internal/daemon/reporting" && !within(p.path, "internal/monitor/statuspage") && p.path != "internal/lab/compat" {
-				t.Errorf("%s uses %s: one place knows of observers", p.path, strings.Join(bad, ", "))
+				t.Errorf("%s uses %s: only internal/daemon/reporting may import the monitoring packages", p.path, strings.Join(bad, ", "))
 			}
 		}
 	}
