@@ -12,7 +12,7 @@ import (
 )
 
 // An ordinary day is a series of episodes, whose events may overlap. The same day happens to three sites at once:
-// under this build, under keepalived, and under an earlier release. docs/dev/testing.md describes it.
+// under this build, under keepalived, and under an earlier release. README.md describes it.
 
 // A role is a machine as it was when an episode began. The sites need not have the same owner.
 type role string

@@ -12,6 +12,7 @@ import (
 func (d *day) connectToCloud(s *site, m *netlab.Machine) {
 	if d.cloud == nil {
 		d.cloud = startCloud(s.t, s.lab, CloudOptions{Provider: "aws", VIP: documentedVIP, Delay: cloudDelay, Bits: 24})
+		s.hasProvider = true
 	}
 	must(s.t, d.cloud.Configure(s.ctx, m.Host))
 	if s.manager == byKeepalived {

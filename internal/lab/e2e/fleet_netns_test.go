@@ -29,6 +29,8 @@ type fleet struct {
 	lab      *netlab.Lab
 	machines []*netlab.Machine
 	truth    *truthTally // nil until a truthWatch has been judged
+	// hasProvider means that a cloud provider moves the addresses.
+	hasProvider bool
 }
 
 // newFleet boots n machines. Tests run in parallel.

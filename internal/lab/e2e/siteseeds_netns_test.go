@@ -20,6 +20,19 @@ func TestSitesFailOver(t *testing.T) {
 
 func TestSitesOfPastOutages(t *testing.T) { runSites(t, pastOutages()) }
 
+// TestSitesOfARelease runs the past outages, and every second other case of seed 0. All cases take over an hour.
+func TestSitesOfARelease(t *testing.T) {
+	drawn, cases := drawCases(0), pastOutages()
+	for site, k := range siteKinds {
+		for i, c := range drawn[k][len(cases[k]):] { // a draw begins with the past outages
+			if (site+i)%2 == 0 {
+				cases[k] = append(cases[k], c)
+			}
+		}
+	}
+	runSites(t, cases)
+}
+
 // runSites runs the cases that RAFTVIP_SITE_CASES matches. That pattern sees "SITE: CASE", as in the results.
 func runSites(t *testing.T, cases map[*siteKind][]siteCase) {
 	wanted, tally := get[*regexp.Regexp](t)(regexp.Compile(os.Getenv("RAFTVIP_SITE_CASES"))), new(siteTally)

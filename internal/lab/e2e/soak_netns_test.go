@@ -268,7 +268,7 @@ func (s *soak) sample() usage {
 	return used
 }
 
-// report logs the tables of docs/dev/testing.md, and judges the elder's growth.
+// report logs the results as tables, and judges the elder's growth.
 func (s *soak) report(lasted time.Duration) {
 	charges, unexcused := netlab.Attribute(s.silences, s.excuses)
 	var b strings.Builder

@@ -16,7 +16,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 )
 
-// This file holds status and history to what a client saw. docs/dev/testing.md has the rules.
+// This file holds status and history to what a client saw. README.md has the rules.
 
 const (
 	// notableGap is the gap at a move above which the history must account for half of it.
@@ -50,6 +50,8 @@ type account struct {
 	blind []blindPeriod
 	// servesLate permits the excuse passesEarly.
 	servesLate bool
+	// inCloud permits the excuse movePending.
+	inCloud bool
 	// unwatched are the addresses that have no client. An outage of one of them alone may be true.
 	unwatched []netip.Addr
 	// harmless means that nothing has happened for which an operator would have to act.
@@ -179,7 +181,7 @@ func (a account) falseOutages(node string) (all []untruth) {
 		elsewhere := slices.ContainsFunc(a.unwatched, func(ip netip.Addr) bool { return namesAlone(said[i].Reason, ip) })
 		if lasts := said[i-1].State == api.Outage && said[i].State == api.Outage; lasts && !elsewhere && !slices.ContainsFunc(gaps, around.meets) {
 			u := untruth{text: fmt.Sprintf("an outage that no client saw: at %.1f s %s said %q", said[i].from.Seconds(), node, said[i].Health)}
-			if !a.failsOnArrival(period{said[i].to, said[i].to + statusLag}) {
+			if !a.inCloud || !a.failsOnArrival(period{said[i].to, said[i].to + statusLag}) {
 				return append(all, u)
 			}
 			u.excuse = movePending
@@ -376,6 +378,7 @@ func TestJudgeOfStatusAndHistory(t *testing.T) {
 		// One character is a second. In client, x is a failed request and 2 the first answer of lb2.
 		// status has the initial of the verdict, and H for "healthy" in a blind spot.
 		// A client that begins with c has a cluster with --check, and one that begins with h has a harmless step.
+		// One that begins with p is behind a cloud provider.
 		client, status string
 		history        []api.Move
 		want           string
@@ -388,9 +391,10 @@ func TestJudgeOfStatusAndHistory(t *testing.T) {
 		{"status clears a moment early", ".xxxxxxxx..", "hhooooohhhh", nil, "<nil>", 3},
 		{"status clears far too early", ".xxxxxxxx..", "hhohhhhhhhh", nil, "green outage", 0},
 		{"status clears late", ".x.........", "hoooooooooh", nil, "no client saw", 0},
-		{"status foresees the result of a move", "....2x.", "ooooooh", move(1, api.Move{Delivery: 3}), "<nil>", 0},
-		{"status foresees too far", "........2x.", "ooooooooooh", move(1, api.Move{Delivery: 7}), "no client saw", 0},
-		{"status foresees wrongly", "....2..", "ooohhhh", move(1, api.Move{Delivery: 3}), "no client saw", 0},
+		{"status foresees on a LAN", "....2x.", "ooooooh", move(1, api.Move{Delivery: 3}), "no client saw", 0},
+		{"status foresees the result of a move", "p...2x.", "ooooooh", move(1, api.Move{Delivery: 3}), "<nil>", 0},
+		{"status foresees too far", "p.......2x.", "ooooooooooh", move(1, api.Move{Delivery: 7}), "no client saw", 0},
+		{"status foresees wrongly", "p...2..", "ooohhhh", move(1, api.Move{Delivery: 3}), "no client saw", 0},
 		{"a recorded move", "..2.", "hhhh", move(2, api.Move{}), "<nil>", 0},
 		{"two moves with one entry", ".2.2", "hhhh", move(2, api.Move{}), "missed move", 0},
 		{"a true gap", ".xxxx2", "hhhhhh", move(5, api.Move{Gap: 3}), "<nil>", 0},
@@ -411,7 +415,7 @@ func TestJudgeOfStatusAndHistory(t *testing.T) {
 		{"the move repeats the outage", ".xxxx2", "hhhhhh", append(move(5, api.Move{Failing: 4}), outage), "counted twice", 0},
 	} {
 		a := account{began: began, servesLate: true, verdicts: make(map[string][]saidVerdict), history: map[string][]api.Move{"lb1": c.history}}
-		a.checked, a.harmless = c.client[0] == 'c', c.client[0] == 'h'
+		a.checked, a.harmless, a.inCloud = c.client[0] == 'c', c.client[0] == 'h', c.client[0] == 'p'
 		for i := range len(c.client) {
 			r := requestResult{at: time.Duration(i) * time.Second}
 			switch c.client[i] {

@@ -37,7 +37,7 @@ type destinations func() map[netip.Addr]*netlab.Host
 
 // watchTruth samples the status of the nodes that run, and where the client's packets go.
 func (f *fleet) watchTruth(nodes []*netlab.Machine, where destinations) *truthWatch {
-	w := &truthWatch{fleet: f, nodes: nodes, account: account{began: time.Now(), verdicts: make(map[string][]saidVerdict)}}
+	w := &truthWatch{fleet: f, nodes: nodes, account: account{began: time.Now(), inCloud: f.hasProvider, verdicts: make(map[string][]saidVerdict)}}
 	last := where()
 	stops := []func(){repeatUntil(2*requestEvery, func() { w.noteArrivals(last, where) })}
 	for _, m := range nodes {

@@ -37,7 +37,7 @@ func main() {
 func run(ctx context.Context, checkers []string) error {
 	for _, name := range checkers {
 		if !slices.ContainsFunc(mutations, func(m mutation) bool { return m.checker == name }) {
-			return fmt.Errorf("no checker %q: see docs/dev/testing.md", name)
+			return fmt.Errorf("no checker %q: see internal/lab/cmd/mutate/mutations.go", name)
 		}
 	}
 	// Guests and simulations have a time of their own, and run side by side, as do checkers that

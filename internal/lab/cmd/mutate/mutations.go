@@ -186,6 +186,11 @@ var mutations = []mutation{
 		unit + "./cluster/group -run ^TestLANKeepsOnlyARunningLease$", `a lease of \S+ does not count from the question`,
 	},
 	{
+		"sim-pair", "one of two owners yields when the LAN shows the other",
+		"internal/pair/lan/rules.go", "actions{state: serving, yield: c.yields(in)}", "actions{state: serving}",
+		inSimulation + "-pair -seed 2 -faults 60", `P1 violated.*`,
+	},
+	{
 		"sim-P8", "a node whose peer is gone needs no gateway",
 		"internal/pair/lan/carrier.go", "noArbiter || peerStops || bothMissGateway || c.peerGone", "noArbiter || (peerStops || bothMissGateway) && false",
 		inSimulation + "-vrrp -shrink=false -to 300", `unserved, .*`,

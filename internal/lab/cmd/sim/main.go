@@ -18,6 +18,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -27,6 +28,7 @@ import (
 
 type options struct {
 	seed, seeds, faults  int
+	also                 []int
 	only                 string
 	pair, group, verbose bool
 	vrrp                 vrrpOptions
@@ -36,6 +38,11 @@ func main() {
 	var o options
 	flag.IntVar(&o.seed, "seed", 0, "the first seed (default: a random one)")
 	flag.IntVar(&o.seeds, "seeds", 1, "how many seeds; even ones have four nodes and a witness, odd ones in turn three nodes, and two and a witness")
+	flag.Func("also", "run this `seed` after the others; may be repeated", func(text string) error {
+		seed, err := strconv.Atoi(text)
+		o.also = append(o.also, seed)
+		return err
+	})
 	flag.IntVar(&o.faults, "faults", 100, "how many faults for each seed")
 	flag.StringVar(&o.only, "only", "", "do only the faults whose name contains this text, one at a time")
 	flag.BoolVar(&o.pair, "pair", false, "simulate two nodes instead; the seeds start in turn with the tie-breakers register, lan and owner")
@@ -89,6 +96,7 @@ func run(ctx context.Context, o options) error {
 	for i := range o.seeds {
 		seeds = append(seeds, o.seed+i)
 	}
+	seeds = append(seeds, o.also...)
 	play := func(ctx context.Context, seed int) ([]byte, error) { return simulate(ctx, program, seed, o) }
 	needed := needs{}
 	if !o.group {

@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -207,12 +208,13 @@ func (w *world) hiddenFault(n *node) {
 func (w *world) split(n *node) {
 	w.step++
 	w.Say("fault %d: split with a gateway on each side", w.step)
-	join := w.LAN.Split()
+	began, join := boottime.Now(), w.LAN.Split()
 	reconnect := cutOneLink(w, n)
 	time.Sleep(4*heartbeat + w.upTo(2*time.Second))
 	w.write()
 	w.Say("healed: split")
 	join()
+	permitted := afterCut{from: began, repaired: boottime.Now()}
 	time.AfterFunc(w.upTo(2*time.Second>>w.r.IntN(8)), reconnect) // TCP backs off
 	for end, served := time.Now().Add(4*time.Second), time.Now(); time.Now().Before(end); time.Sleep(heartbeat / 30) {
 		if err := w.fitNodesAnswer(); err == nil {
@@ -221,7 +223,9 @@ func (w *world) split(n *node) {
 			w.fail("after a split: %v", err)
 		}
 	}
-	w.excuse(splitLAN)
+	if len(permitted.unexplained(w.Overlaps())) == 0 {
+		w.excuse(splitLAN)
+	}
 }
 
 // loneNodes finds the two owners that tiebreak lan admits: a node whose peer is gone keeps serving
@@ -229,13 +233,14 @@ func (w *world) split(n *node) {
 type loneNodes struct {
 	// Each node counts as gone between these instants.
 	from, until [2]time.Time
-	cutOff      bool
+	// cutAt is when a lone node was first cut off, or 0.
+	cutAt time.Duration
 }
 
 func (s *loneNodes) began(node int, f fault) {
 	now, peer := time.Now(), 1-node
 	if slices.Contains([]string{"stall", "partition", "mute", "deaf"}, f.name) && now.After(s.from[peer]) && now.Before(s.until[peer]) {
-		s.cutOff = true
+		s.cutAt = cmp.Or(s.cutAt, boottime.Now())
 	}
 	from := now
 	if slices.Contains(losses, f.name) {
@@ -302,9 +307,13 @@ func (w *world) storm() {
 	}
 	onLAN = onLAN || w.mode() == state.TiebreakLAN
 	switch {
-	case onLAN && alone.cutOff:
-		time.Sleep(2 * heartbeat)
-		w.excuse(loneNodeCutOff)
+	case onLAN && alone.cutAt != 0:
+		permitted := afterCut{from: alone.cutAt, repaired: boottime.Now()}
+		time.Sleep(reunitesWithin)
+		// An overlap before the cut needs one of the other excuses.
+		if earlier := permitted.unexplained(w.Overlaps()); len(earlier) == 0 || stale.explain(earlier) || taking.explain(earlier) {
+			w.excuse(loneNodeCutOff)
+		}
 	case onLAN && stale.end() != 0:
 		time.Sleep(stale.end() - boottime.Now())
 		if stale.explain(w.Overlaps()) {
