@@ -42,8 +42,7 @@ func (o *Owner) advise(in *ownInputs, s *state.State) time.Duration {
 	if last, ok := o.ownerBeforeRestart(in.standing, s, nodes); ok && !holds {
 		in.decision = policy.AfterRestart(in.decision, in.now-o.leader.since, nextOwner(in.decision, nodes), last)
 	}
-	in.decision = policy.Relay(in.decision, in.now-o.leader.since, in.was == owning, in.self, nodes)
-	o.leader.relayFailed = o.leader.relayFailed && in.decision.Relayed
+	o.considerRelay(in, nodes)
 	if in.decision.Transfer {
 		in.decision, in.handover = o.damping.retries.Next(in.decision, o.leader.policy, in.now, self, holds, o.state == owning, nodes)
 	}
@@ -52,6 +51,14 @@ func (o *Owner) advise(in *ownInputs, s *state.State) time.Duration {
 	}
 	in.decision.Loop = cmp.Or(in.decision.Loop, missed)
 	return in.decision.NextCheck
+}
+
+func (o *Owner) considerRelay(in *ownInputs, nodes []policy.Node) {
+	isFit := o.monitor.hasCarrier && len(in.self.Faults) == 0
+	o.leader.wasFit = o.leader.wasFit || isFit
+	tenure := policy.Tenure{Led: in.now - o.leader.since, Owns: in.was == owning, WasFit: o.leader.wasFit}
+	in.decision = policy.Relay(in.decision, tenure, in.self, nodes)
+	o.leader.relayFailed = o.leader.relayFailed && in.decision.Relayed
 }
 
 // noteLeaders clears the misses of the nodes that have led since this node's last hand-over.

@@ -64,6 +64,7 @@ type leadership struct {
 	successor   Successor
 	pinned      bool     // an operator moved the group here, so it is not preempted
 	unreachable []string // members that were not responding in the last iteration as leader
+	wasFit      bool     // that of policy.Tenure
 	relayFailed bool     // the hand-over to a witness has failed, and is being retried
 }
 

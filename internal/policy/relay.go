@@ -8,25 +8,26 @@ import (
 // A leader can lose its clients and its peer with one cable, and keep its majority with a witness behind another card.
 // Only that witness can then reach the peer, so the group travels through it.
 
-const (
-	// relayAfter is the time in which all members have answered a new leader.
-	relayAfter = time.Second
-	// relayBackAfter applies to a leader that has the group from the witness. A witness of 0.8.0 or older
-	// hands it back even to an unplugged node.
-	relayBackAfter = 5 * time.Second
-)
+// relayAfter is the time in which all members have answered a new leader.
+const relayAfter = time.Second
 
-// Relay amends a decision of [Step] for a leader that has led for the given time. A leader that has lost a node, and
-// can serve no client, hands over to a witness. owns tells whether it still has the addresses.
-func Relay(d Decision, led time.Duration, owns bool, self Node, nodes []Node) Decision {
+// A Tenure is what a leader has done in its term.
+type Tenure struct {
+	Led time.Duration
+	// Owns means that it has the addresses now, and WasFit that it has ever had a carrier and no fault.
+	Owns, WasFit bool
+}
+
+// Relay amends a decision of [Step]. A leader that has lost a node, and can serve no client, hands over to a witness.
+func Relay(d Decision, t Tenure, self Node, nodes []Node) Decision {
 	var why ground
 	switch {
 	case d.Transfer || self.Witness || self.IsStopping():
 		return d
-	case self.barred() != "" && !owns: // the release comes first, because VRRP peers wait for it
+	case self.barred() != "" && !t.Owns: // the release comes first, because VRRP peers wait for it
 		why = whyBarred(self)
 	case self.barred() == "" && self.Coverage.Unplugged:
-		why = ground{shortCause(owns), self.whyShort(owns)}
+		why = ground{shortCause(t.Owns), self.whyShort(t.Owns)}
 	default:
 		return d
 	}
@@ -35,7 +36,8 @@ func Relay(d Decision, led time.Duration, owns bool, self Node, nodes []Node) De
 	if lost < 0 || via < 0 {
 		return d
 	}
-	if tooSoon := led < relayAfter || nodes[via].HandedOver && led < relayBackAfter; tooSoon {
+	// A witness of 0.8.0 or older hands the group back if it finds no better node.
+	if cameBack := nodes[via].HandedOver && !t.WasFit; cameBack || t.Led < relayAfter {
 		return d
 	}
 	d.Transfer, d.Relayed, d.To, d.Cause = true, true, nodes[via].ID, why.cause
@@ -48,11 +50,15 @@ func (n Node) isLost() bool { return n.Voter && !n.Connected && n.barred() == ""
 
 // leaveAsWitness keeps the group while all candidates are unplugged. They would only relay it again, and the
 // witness sees whose link returns first.
-func leaveAsWitness(self Node, candidates []Node) Decision {
+func leaveAsWitness(self Node, candidates, all []Node) Decision {
 	plugged := slices.DeleteFunc(slices.Clone(candidates), func(n Node) bool { return n.Coverage.Unplugged })
 	why := whyBarred(self)
-	if len(plugged) == 0 {
-		for _, n := range candidates {
+	for _, n := range all {
+		switch {
+		case len(plugged) > 0 || n.Witness || !n.Connected:
+		case n.barred() != "":
+			why.text += "; " + whyBarred(n).text
+		case n.Coverage.Unplugged:
 			why.text += "; " + n.whyShort(false)
 		}
 	}

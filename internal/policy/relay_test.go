@@ -12,8 +12,7 @@ func TestRelay(t *testing.T) {
 	type inputs struct {
 		self, peer, witness Node
 		d                   Decision
-		led                 time.Duration
-		owns                bool
+		Tenure
 	}
 	fault := func(in *inputs) {
 		in.self.Coverage, in.self.Faults, in.d.Release = Coverage{}, []string{"script failed"}, true
@@ -23,9 +22,9 @@ func TestRelay(t *testing.T) {
 		want   string
 	}{
 		"the owner is unplugged":           {func(*inputs) {}, "w"},
-		"it is in FAULT, and has released": {func(in *inputs) { fault(in); in.owns = false }, "w"},
+		"it is in FAULT, and has released": {func(in *inputs) { fault(in); in.Owns = false }, "w"},
 		"it has yet to release":            {fault, ""},
-		"it stops":                         {func(in *inputs) { in.self.Faults, in.owns = []string{Stopping}, false }, ""},
+		"it stops":                         {func(in *inputs) { in.self.Faults, in.Owns = []string{Stopping}, false }, ""},
 		"only its announcer fails":         {func(in *inputs) { in.self.Coverage.Unplugged = false }, ""},
 		"only its check fails":             {func(in *inputs) { in.self.Coverage, in.self.Degraded = Coverage{}, true }, ""},
 		"it is a hybrid backup":            {func(in *inputs) { in.self.Coverage = Coverage{} }, ""},
@@ -33,16 +32,16 @@ func TestRelay(t *testing.T) {
 		"it reaches its peer":              {func(in *inputs) { in.peer.Connected = true }, ""},
 		"the peer is drained":              {func(in *inputs) { in.peer.Drained = true }, ""},
 		"the witness is lost too":          {func(in *inputs) { in.witness.Connected = false }, ""},
-		"it was just elected":              {func(in *inputs) { in.led = relayAfter - 1 }, ""},
-		"the witness has just handed over": {func(in *inputs) { in.witness.HandedOver = true }, ""},
-		"that was a while ago":             {func(in *inputs) { in.witness.HandedOver, in.led = true, relayBackAfter }, "w"},
+		"it was just elected":              {func(in *inputs) { in.Led = relayAfter - 1 }, ""},
+		"the witness has handed back":      {func(in *inputs) { in.witness.HandedOver = true }, ""},
+		"the leader has served since":      {func(in *inputs) { in.witness.HandedOver, in.WasFit = true, true }, "w"},
 	} {
 		in := inputs{
 			self: Node{ID: "a", Self: true, Voter: true, Coverage: unplugged}, peer: Node{ID: "b", Voter: true},
-			witness: Node{ID: "w", Witness: true, Voter: true, Connected: true}, led: relayAfter, owns: true,
+			witness: Node{ID: "w", Witness: true, Voter: true, Connected: true}, Tenure: Tenure{Led: relayAfter, Owns: true},
 		}
 		c.change(&in)
-		got := Relay(in.d, in.led, in.owns, in.self, []Node{in.self, in.peer, in.witness})
+		got := Relay(in.d, in.Tenure, in.self, []Node{in.self, in.peer, in.witness})
 		if got.To != c.want || got.Transfer != (c.want != "") || got.Release != in.d.Release {
 			t.Errorf("%s: %+v, want a transfer to %q", name, got, c.want)
 		}
@@ -54,6 +53,10 @@ func TestWitnessWaitsForALink(t *testing.T) {
 	witness := Node{ID: "w", Witness: true, Voter: true}
 	if _, d := Step(State{}, time.Second, "w", false, []Node{a, witness}); d.Transfer || !strings.Contains(d.Reason, unplugged.Reason) {
 		t.Errorf("beside an unplugged node: %+v", d)
+	}
+	faulty := Node{ID: "a", Voter: true, Connected: true, Faults: []string{"script failed"}}
+	if _, d := Step(State{}, time.Second, "w", false, []Node{faulty, witness}); !strings.Contains(d.Reason, "fault of a: script failed") {
+		t.Errorf("beside a node in FAULT: %+v", d)
 	}
 	a.Coverage.Unplugged = false // only a takeover can show whether any other obstacle is gone
 	if _, d := Step(State{}, time.Second, "w", false, []Node{a, witness}); d.To != "a" {

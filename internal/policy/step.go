@@ -156,7 +156,7 @@ func Step(s State, now time.Duration, owner string, owning bool, nodes []Node) (
 	}
 	switch {
 	case witness:
-		s.better, d = nil, leaveAsWitness(self, candidates)
+		s.better, d = nil, leaveAsWitness(self, candidates, nodes)
 		d.Release = !d.Transfer
 	case self.barred() != "":
 		s.better, d = nil, leave(whyBarred(self), candidates)

@@ -43,8 +43,7 @@ func TestHandOverThroughTheWitnessDoesNoHarm(t *testing.T) {
 		{"the standby is dead, and the witness reaches an owner without its cable", allBehind, 2, cableWithDeadStandby},
 		{"the standby is dead, and the witness cannot call the owner", witnessBehind, 0, cableWithDeadStandby},
 		{"both cables are out, and the standby's returns", witnessBehind, 2, bothCables},
-		// The witness tries the standby once, because its last report is older than the fault.
-		{"the same while the nodes are apart", allBehind, 4, func(s *site) { s.owner.CutFrom(s.standby); bothCables(s) }},
+		{"the same while the nodes are apart", allBehind, 2, func(s *site) { s.owner.CutFrom(s.standby); bothCables(s) }},
 		{"the standby is dead, and the check fails", oneLAN, 0, func(s *site) {
 			s.standby.PowerOff()
 			s.owner.Units.Respond(errBackend)
