@@ -56,10 +56,12 @@ func (n *Node) Reached() []string {
 	return out
 }
 
-// OnDetour reports whether this node reaches a member at another address than the advertised one.
-func (n *Node) OnDetour(nodeID string) bool {
-	at, proven := n.port.Book.Proven()[nodeID]
-	return proven && at != n.Known().Nodes[nodeID].Address
+// Detour returns the HOST:PORT at which this node reaches a member, if that is not the advertised one. Otherwise it returns "".
+func (n *Node) Detour(nodeID string) string {
+	if at := n.port.Book.Proven()[nodeID]; at != n.Known().Nodes[nodeID].Address {
+		return at
+	}
+	return ""
 }
 
 // said records the address that a node advertises itself.

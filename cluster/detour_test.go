@@ -37,7 +37,7 @@ func TestConnectionsReturnToTheAdvertisedAddress(t *testing.T) {
 
 		for range 600 {
 			time.Sleep(100 * time.Millisecond)
-			if !lb1.OnDetour(lb2.Self().NodeID) || !hasLease() {
+			if lb1.Detour(lb2.Self().NodeID) != substitute || !hasLease() {
 				t.Error("the node has left the only address that works")
 				break
 			}

@@ -36,7 +36,11 @@ func warnOfLayout(talk io.Writer, id store.Identity, c *config.Config, got clust
 		fmt.Fprintln(talk, "warning: the members' LANs were not compared:", err)
 	}
 	if w, found := otherLANWarning(id, others, lans); found {
-		got.Warnings = append(got.Warnings, w)
+		// The leader's hints would move the other nodes towards this one. An operator must not follow both.
+		for _, consequence := range got.Warnings {
+			fmt.Fprintln(talk, "warning:", display.Line(consequence.Text))
+		}
+		got.Warnings = []cluster.JoinWarning{w}
 	}
 	for _, w := range got.Warnings {
 		fmt.Fprintf(talk, "warning: %s\nhint: %s\n", display.Line(w.Text), display.Line(w.Hint))

@@ -21,10 +21,14 @@ func cardFindings(s *state.State, reports map[string]health.Seen) []cards.Findin
 // findSplitVotes reports the layout that is bad at every site.
 func findSplitVotes(found *verdict.List, s *state.State, reports map[string]health.Seen) {
 	for _, f := range cardFindings(s, reports) {
-		if f.Kind == cards.SplitVotes {
-			p := found.Add(verdict.CardLayout, "", "%s", f.Text)
-			p.Interface, p.Fix = f.Interface, f.Fix
+		if f.Kind != cards.SplitVotes {
+			continue
 		}
+		if f.MovesNodes && verdict.DifferentLANs.In(*found) {
+			f.Fix = "" // that problem's hint knows which node must move
+		}
+		p := found.Add(verdict.CardLayout, "", "%s", f.Text)
+		p.Interface, p.Fix = f.Interface, f.Fix
 	}
 }
 

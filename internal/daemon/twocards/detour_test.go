@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
@@ -46,6 +47,25 @@ func TestDetourAloneMovesNothing(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestWarningStaysUntilTheNewAddressesWork(t *testing.T) {
+	run(t, witnessBehind, func(t *testing.T, s *site) {
+		open := s.Net.CutCalls(dt.Direction{From: s.owner.IP, To: back.of(s.standby)}, dt.Direction{From: s.standby.IP, To: back.of(s.owner)})
+		for _, m := range []*dt.Machine{s.standby, s.owner} {
+			_, err := m.Reload(s.file(m, back))
+			testutil.Must(t, err)
+			time.Sleep(20 * time.Second)
+		}
+		if st := s.owner.Status(); !verdict.CardLayout.In(st.Problems) {
+			t.Errorf("with a closed port, status says only %q", st.Warnings)
+		}
+		open()
+		time.Sleep(3 * time.Minute)
+		if st := s.owner.Status(); len(st.Problems) > 0 {
+			t.Errorf("with an open port, status says %q", st.Warnings)
+		}
+	})
 }
 
 func TestDoctorNamesAPortThatNothingWatches(t *testing.T) {

@@ -141,7 +141,7 @@ func (s *cardSite) survives(fault func(*netlab.Host, ...netlab.Network) error, o
 	s.costs("the fault", 10*time.Second, func() { must(s.t, fault(owner, on)) })
 }
 
-const splitVotes = "a fault of the cable or switch port of eth0"
+const splitVotes = "a fault of the cabling or switch behind eth0"
 
 func TestCardsWitnessRelays(t *testing.T) {
 	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
@@ -151,7 +151,9 @@ func TestCardsWitnessRelays(t *testing.T) {
 
 func TestCardsHintBesideAWitness(t *testing.T) {
 	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
-	s.saysOnce(s.joinTalk+s.addWitness(netlab.Peer), splitVotes)
+	talk := s.joinTalk + s.addWitness(netlab.Peer)
+	s.saysOnce(talk, splitVotes)
+	s.saysOnce(talk, "hint:")
 	s.followAdvertiseHint("status")
 	s.survives(s.Lab.Isolate, netlab.Front)
 }

@@ -23,6 +23,8 @@ type Finding struct {
 	// Interface is the one whose failure would cost the service.
 	Interface string
 	Text, Fix string
+	// MovesNodes is set if Fix changes what the nodes advertise.
+	MovesNodes bool
 }
 
 // shared is a risk that several nodes have, each with an address of its own.
@@ -59,21 +61,24 @@ func Describe(nodes ...NodeRisks) (found []Finding) {
 func (s shared) describe() (_ Finding, known bool) {
 	nodes := strings.Join(s.nodes, " or ")
 	clients, other, voter := display.Clean(s.Clients), display.Clean(s.Other), display.Clean(s.Voter)
-	f := Finding{Kind: s.Kind, Interface: clients, Fix: s.moveHeartbeats(clients)}
+	f := Finding{Kind: s.Kind, Interface: clients, Fix: s.moveHeartbeats(clients), MovesNodes: len(s.addresses) == len(s.nodes)}
 	if voter != "" {
 		f.Fix = fmt.Sprintf("only if the nodes can also reach %s over %s, route it there; then %s", voter, clients, f.Fix)
 	}
 	switch s.Kind {
 	case SplitVotes:
-		f.Text = fmt.Sprintf("a fault of the cable or switch port of %s on %s can stop the service: the owner would lose its clients and its peer, "+
+		f.Text = fmt.Sprintf("a fault of the cabling or switch behind %s on %s can stop the service: the owner would lose its clients and its peer, "+
 			"but keep the vote of %s over %s", clients, nodes, voter, other)
 		f.Fix = fmt.Sprintf("give %s an address that the nodes reach over %s, after opening its port there", voter, clients)
-		if len(s.addresses) == len(s.nodes) {
+		if voter == RegisterName {
+			f.Fix = fmt.Sprintf("route to the register over %s, or set one that the nodes reach there", clients)
+		}
+		if f.MovesNodes {
 			f.Fix = s.moveHeartbeats(other) + "; or " + f.Fix
 		}
 	case Backends:
 		f.Interface = other
-		f.Text = fmt.Sprintf("if the backends are behind %s, a fault of its cable on %s stops the service: the owner's check would fail, "+
+		f.Text = fmt.Sprintf("if the backends are behind %s, a fault of that link on %s stops the service: the owner's check would fail, "+
 			"but a hand-over needs %[1]s too", other, nodes)
 		f.Fix = fmt.Sprintf("do nothing if no check depends on %s; otherwise %s", other, f.Fix)
 	case Unwatched:
@@ -87,6 +92,6 @@ func (s shared) describe() (_ Finding, known bool) {
 }
 
 func (s shared) moveHeartbeats(to string) string {
-	return fmt.Sprintf("open raftvip's port on %s of each node, write that interface's address in each raft block (%s), and run raftvip reload on each",
-		to, strings.Join(s.addresses, ", "))
+	return fmt.Sprintf("on every node, open raftvip's port on %s, write its address there in the raft block (such as %s), "+
+		`and run raftvip reload (with "listen", change that too, and restart instead)`, to, strings.Join(s.addresses, ", "))
 }

@@ -38,6 +38,9 @@ const (
 	Register
 )
 
+// RegisterName is the name of that Voter. No node can have it.
+const RegisterName = "the register"
+
 // A Voter is another member, or the register.
 type Voter struct {
 	Way
@@ -76,7 +79,7 @@ type Risk struct {
 	Clients string `json:"clients"`
 	Other   string `json:"other"`
 	// Voter names a voter that would have to move behind Clients, or is "".
-	Voter string `json:"Voter,omitempty"`
+	Voter string `json:"voter,omitempty"`
 	// Advertise is an address of the node that would make the layout sound, or zero.
 	Advertise netip.Addr `json:"advertise,omitzero"`
 }
@@ -84,7 +87,8 @@ type Risk struct {
 // A Report is what a node tells the others about its layout.
 type Report struct {
 	Risks []Risk `json:"risks,omitempty"`
-	// BesideThirdVote is the node's address towards a witness or register that is not behind the clients' card, or zero.
+	// BesideThirdVote is the node's address towards a witness or register that is not behind the clients' card.
+	// It is zero if the heartbeats must stay there, because no gateway would show a dead port.
 	BesideThirdVote netip.Addr `json:"beside_third_vote,omitzero"`
 }
 
@@ -98,7 +102,8 @@ func (l Layout) Judge() (r Report) {
 			r.Risks = append(r.Risks, risk)
 		}
 	}
-	if third := l.where(func(v Voter) bool { return v.Role != Peer && v.avoids(l.Clients...) }); len(third) > 0 {
+	third := l.where(func(v Voter) bool { return v.Role != Peer && v.avoids(l.Clients...) })
+	if len(third) > 0 && len(l.Gateways) > 0 {
 		r.BesideThirdVote = third[0].Own
 	}
 	return r

@@ -68,6 +68,15 @@ func TestJudge(t *testing.T) {
 	}
 }
 
+func TestHeartbeatsFollowTheThirdVoteOnlyWithAGateway(t *testing.T) {
+	l := Layout{Clients: []Way{front}, Voters: []Voter{{front, "peer", Peer}, {back, "tie", Witness}}}
+	without := l.Judge().BesideThirdVote
+	l.Gateways = l.Clients
+	if with := l.Judge().BesideThirdVote; without.IsValid() || with != back.Own {
+		t.Errorf("got %v without a gateway, and %v with one", without, with)
+	}
+}
+
 func TestNodesShareAFinding(t *testing.T) {
 	risk := func(own netip.Addr) []Risk { return []Risk{{SplitVotes, "eth0", "eth1", "tie", own}, {Kind: "newer"}} }
 	found := Describe(NodeRisks{"lb1", risk(back.Own)}, NodeRisks{"lb2", risk(back.Own.Next())})

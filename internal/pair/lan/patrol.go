@@ -99,7 +99,7 @@ func (p *patrol) pickLeader(setting string, suspected bool) (_ *leader, linkDown
 			continue
 		}
 		targets := perLink(owner.Targets())
-		if !suspected && !p.cfg.Node.OnDetour(v.Leader) {
+		if !suspected && p.cfg.Node.Detour(v.Leader) == "" {
 			targets = slices.DeleteFunc(targets, func(t Target) bool { return p.cfg.onLink(t.Link, p.addrOf(v.Leader)) })
 		}
 		gateway, err := p.cfg.gatewayOf(setting, targets)

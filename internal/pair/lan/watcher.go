@@ -42,7 +42,7 @@ type Role struct {
 type Node interface {
 	Known() *state.State
 	Advertise() string
-	OnDetour(nodeID string) bool
+	Detour(nodeID string) string
 	Call(ctx context.Context, address, path string, in, out any) error
 }
 

@@ -16,6 +16,8 @@ type Node struct {
 	File    *config.Config
 	Links   []vip.Link
 	Placed  []Placed
+	// Detour is that of cluster.Node. A member may advertise an address whose port is closed.
+	Detour func(nodeID string) string
 }
 
 // A Placed is a virtual address, with the interface that carries it.

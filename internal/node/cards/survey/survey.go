@@ -2,6 +2,7 @@
 package survey
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -19,6 +20,8 @@ import (
 const (
 	// rememberFor is how long the results of the expensive lookups are used.
 	rememberFor = 10 * time.Minute
+	// retryAfter replaces it after a failed lookup of a name, as at a boot.
+	retryAfter = time.Minute
 	// resolveWithin limits the lookups of names in one survey. A join waits for them.
 	resolveWithin = time.Second
 	// maxClientLinks bounds the work. A machine with more is a router, and is not judged.
@@ -91,7 +94,7 @@ func (s *Surveyor) voters(ctx context.Context, n Node, virtual map[netip.Addr]bo
 		all = append(all, cards.Voter{Way: w, Name: name, Role: r})
 	}
 	for _, m := range n.Cluster.SortedNodes() {
-		host, _, _ := net.SplitHostPort(m.Address) // the state holds only valid addresses
+		host, _, _ := net.SplitHostPort(cmp.Or(n.Detour(m.ID), m.Address)) // both were validated
 		switch {
 		case m.ID == n.ID:
 		case m.Witness:
@@ -101,7 +104,7 @@ func (s *Surveyor) voters(ctx context.Context, n Node, virtual map[netip.Addr]bo
 		}
 	}
 	if at, err := register.Parse(n.Cluster.Tiebreak.Register); err == nil && isPair(n.Cluster) {
-		add("the register", cards.Register, s.serverOf(ctx, at, n.File.Raft.Register.Local))
+		add(cards.RegisterName, cards.Register, s.serverOf(ctx, at, n.File.Raft.Register.Local))
 	}
 	return all
 }
@@ -137,6 +140,9 @@ func (s *Surveyor) remember(name string, lookUp func(string) (netip.Addr, error)
 		addr, err := lookUp(name)
 		s.note(err)
 		s.servers[name] = addr
+		if err != nil && time.Until(s.forgetAt) > retryAfter {
+			s.forgetAt = time.Now().Add(retryAfter)
+		}
 	}
 	return s.servers[name]
 }
