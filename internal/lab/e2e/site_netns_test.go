@@ -18,7 +18,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// The test of sites asks whether a plain failover still works after a harmless chore. docs/dev/testing.md describes it.
+// The test of sites asks whether a plain failover still works after a harmless chore. README.md describes it.
 
 const (
 	// steadyFor is how long service must last. It is longer than the wait before a preemption.
