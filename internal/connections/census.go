@@ -78,29 +78,54 @@ func (c *census) list(since time.Duration, lazy bool) (listing, error) {
 }
 
 // merge returns the connections to the virtual addresses. A translated connection that ends on this
-// machine counts once, and only while it has its socket.
+// machine counts once, and only while it has its socket. merge overwrites sockets.
 func merge(sockets, translated []tcpconn.Conn, virtual, own map[netip.Addr]bool) map[netip.Addr][]tcpconn.Conn {
-	all, byBackend := make(map[netip.Addr][]tcpconn.Conn), make(map[tcpconn.Flow]tcpconn.Conn, len(translated))
-	for _, c := range translated {
+	byBackend := make(map[tcpconn.Flow]tcpconn.Conn, len(translated))
+	for c := range tcpconn.Paced(translated) {
 		backend, _ := c.Backend()
 		byBackend[backend] = c
 	}
-	for _, socket := range sockets {
+	served := sockets[:0]
+	for socket := range tcpconn.Paced(sockets) {
 		if c, ok := byBackend[socket.Flow]; ok {
 			delete(byBackend, socket.Flow)
 			socket = c.ServedBy(socket)
 		}
-		if ip := socket.Local.Addr(); virtual[ip] {
-			all[ip] = append(all[ip], socket)
+		if virtual[socket.Local.Addr()] {
+			served = append(served, socket)
 		}
 	}
-	for _, c := range translated {
+	forwarded := tcpconn.Filter(translated, func(c tcpconn.Conn) bool {
 		backend, _ := c.Backend()
-		if _, left := byBackend[backend]; left && !own[backend.Local.Addr()] && !virtual[backend.Local.Addr()] {
-			all[c.Local.Addr()] = append(all[c.Local.Addr()], c)
-		}
+		_, left := byBackend[backend]
+		return left && !own[backend.Local.Addr()] && !virtual[backend.Local.Addr()]
+	})
+	return byAddress(tcpconn.Join(served, forwarded))
+}
+
+// byAddress counts first, so that no list has to grow.
+func byAddress(conns []tcpconn.Conn) map[netip.Addr][]tcpconn.Conn {
+	counts := make(map[netip.Addr]int)
+	for c := range tcpconn.Paced(conns) {
+		counts[c.Local.Addr()]++
+	}
+	all := make(map[netip.Addr][]tcpconn.Conn, len(counts))
+	for ip, n := range counts {
+		all[ip] = make([]tcpconn.Conn, 0, n)
+	}
+	for c := range tcpconn.Paced(conns) {
+		all[c.Local.Addr()] = append(all[c.Local.Addr()], c)
 	}
 	return all
+}
+
+// connsTo returns the connections of some addresses as one list.
+func connsTo(addrs []netip.Addr, conns map[netip.Addr][]tcpconn.Conn) []tcpconn.Conn {
+	lists := make([][]tcpconn.Conn, len(addrs))
+	for i, ip := range addrs {
+		lists[i] = conns[ip]
+	}
+	return tcpconn.Join(lists...)
 }
 
 // forget frees the last listing.

@@ -21,6 +21,8 @@ const (
 	drainPoll = 250 * time.Millisecond
 	// resetAhead is how long before the kernel's deadline the resets begin, so that they can still leave.
 	resetAhead = 250 * time.Millisecond
+	// resetCost is the time allowed for one reset, with the rests.
+	resetCost = 50 * time.Microsecond
 	// handshakeWait is how long an address drains without connections. A handshake under SYN cookies
 	// has no socket yet.
 	handshakeWait = 500 * time.Millisecond
@@ -130,7 +132,7 @@ func (d *drain) step() (pause time.Duration, more bool) {
 	draining, ended := slices.Collect(maps.Keys(p.draining)), d.abort(remote)
 	d.report(draining, p.open, ended)
 	if list.conns != nil {
-		finished := max(d.open-len(p.open)-len(established(p.reset)), 0)
+		finished := max(d.open-len(p.open)-tcpconn.Count(p.reset, isEstablished), 0)
 		d.open, d.finished, d.reset = len(p.open), d.finished+finished, d.reset+ended.reset
 		d.count(finished, ended.reset, 0)
 	}
@@ -164,10 +166,7 @@ func (d *drain) step() (pause time.Duration, more bool) {
 // clearForStop resets the connections when the addresses have returned during the stop of a service. nginx would
 // otherwise close its listeners and then wait for them.
 func (d *drain) clearForStop(list listing) {
-	var conns []tcpconn.Conn
-	for ip := range d.until {
-		conns = append(conns, list.conns[ip]...)
-	}
+	conns := connsTo(slices.Collect(maps.Keys(d.until)), list.conns)
 	ended := d.abort(d.withoutPortable(conns))
 	d.open, d.reset, d.obstacle = 0, d.reset+ended.reset, errNeededHere
 	d.count(0, ended.reset, 0)
@@ -186,12 +185,29 @@ func (d *drain) deadlines(now time.Duration) map[netip.Addr]time.Duration {
 	if err != nil {
 		d.obstacle = err
 	}
+	stop := serviceStop{d.cfg.Node.Outlook(d.group).Stopping > 0, d.movedAt + stopbudget.Drain, d.relays.progress("").Draining}
 	for _, a := range d.cfg.Node.Addresses(d.group) {
 		if _, drains := d.routes[a.Addr()]; drains && a.Up {
-			all[a.Addr()] = min(d.until[a.Addr()]-resetAhead, limit)
+			all[a.Addr()] = min(stop.resetsBegin(d.until[a.Addr()]), limit)
 		}
 	}
 	return all
+}
+
+// A serviceStop is the stop of a tracked service, which waits for a drain only for a limited time.
+type serviceStop struct {
+	waits bool
+	at    time.Duration
+	open  int // connections of all groups
+}
+
+// resetsBegin returns when to reset the connections of a drain, so that they all precede the stop. After the drain,
+// the guard drops the service's FINs, and the kernel soon forgets those sockets without telling their clients.
+func (s serviceStop) resetsBegin(drainEnds time.Duration) time.Duration {
+	if s.waits && drainEnds <= s.at {
+		drainEnds = min(drainEnds, s.at-min(time.Duration(s.open)*resetCost, stopbudget.Drain/2))
+	}
+	return drainEnds - resetAhead
 }
 
 // limit returns when all addresses must stop draining, or why they must now.
@@ -226,24 +242,24 @@ type drainPlan struct {
 // without an awaited connection.
 func planDrain(deadlines map[netip.Addr]time.Duration, conns map[netip.Addr][]tcpconn.Conn, awaited func(tcpconn.Conn) bool, now time.Duration, linger bool) drainPlan {
 	p := drainPlan{draining: make(map[netip.Addr]bool), next: never, last: now}
+	var kept, reset [][]tcpconn.Conn
 	for ip, deadline := range deadlines {
-		open := slices.DeleteFunc(slices.Clone(conns[ip]), func(c tcpconn.Conn) bool { return !awaited(c) })
+		open := tcpconn.Filter(conns[ip], awaited)
 		if now >= deadline || len(open) == 0 && !linger {
-			p.reset = append(p.reset, conns[ip]...)
+			reset = append(reset, conns[ip])
 			continue
 		}
-		p.draining[ip], p.open = true, append(p.open, open...)
+		p.draining[ip], kept = true, append(kept, open)
 		p.next, p.last = min(p.next, deadline), max(p.last, deadline)
 	}
+	p.open, p.reset = tcpconn.Join(kept...), tcpconn.Join(reset...)
 	return p
 }
 
-func established(conns []tcpconn.Conn) []tcpconn.Conn {
-	return slices.DeleteFunc(slices.Clone(conns), func(c tcpconn.Conn) bool { return c.Opening })
-}
+func isEstablished(c tcpconn.Conn) bool { return !c.Opening }
 
 func (d *drain) report(draining []netip.Addr, open []tcpconn.Conn, e ending) {
-	reset := slices.Concat(e.unreached, e.others)
+	reset := tcpconn.Join(e.unreached, e.others)
 	if !d.offered && len(reset) == 0 {
 		return
 	}

@@ -55,7 +55,7 @@ type machine struct {
 	entry, atAbort               guard.Draining
 	cut, retains, loopback, nft  bool
 	calls, lists, walks, tickles int
-	walkTakes                    time.Duration
+	walkTakes, resetTakes        time.Duration
 }
 
 func inWorld(t *testing.T, instance config.Instance, test func(*world)) {
@@ -179,7 +179,11 @@ func (n *fakeNode) Sockets() ([]tcpconn.Conn, error) {
 }
 
 func (n *fakeNode) Abort(conns []tcpconn.Conn) ([]tcpconn.Conn, error) {
-	n.do(func() { n.conns, n.atAbort = n.conns[len(conns):], n.entry })
+	time.Sleep(time.Duration(len(conns)) * n.now().resetTakes)
+	if until := n.now().entry.ResetUntil; until != 0 && until < n.service.cfg.Now() {
+		n.t.Error("the guard has dropped resets, because their permission had ended")
+	}
+	n.do(func() { n.conns, n.atAbort = n.conns[min(len(conns), len(n.conns)):], n.entry })
 	return nil, nil
 }
 

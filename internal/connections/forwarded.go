@@ -17,16 +17,16 @@ func (s *Service) withoutPortable(conns []tcpconn.Conn) []tcpconn.Conn {
 	links := interfaces(s.cfg.Kernel.Links())
 	own, private := links.own(), s.privateLinks(links)
 	linkTo := make(map[netip.Addr]int)
-	return slices.DeleteFunc(slices.Clone(conns), func(c tcpconn.Conn) bool {
+	return tcpconn.Filter(conns, func(c tcpconn.Conn) bool {
 		backend, _ := c.Backend()
 		if !c.Forwarded() || own[backend.Remote.Addr()] {
-			return false
+			return true
 		}
 		server := backend.Local.Addr()
 		if _, known := linkTo[server]; !known {
 			linkTo[server] = tcpconn.LinkTo(server)
 		}
-		return !private[linkTo[server]]
+		return private[linkTo[server]]
 	})
 }
 

@@ -12,14 +12,11 @@ import (
 // splitOwn separates the connections of this machine's own programs. They are ended only when the address
 // has left, because a program that reconnects would still reach it here.
 func splitOwn(conns []tcpconn.Conn, own map[netip.Addr]bool) (remote, local []tcpconn.Conn) {
-	for _, c := range conns {
-		if isOwn(c, own) {
-			local = append(local, c)
-		} else {
-			remote = append(remote, c)
-		}
-	}
-	return remote, local
+	return tcpconn.Filter(conns, func(c tcpconn.Conn) bool { return !isOwn(c, own) }), onlyOwn(conns, own)
+}
+
+func onlyOwn(conns []tcpconn.Conn, own map[netip.Addr]bool) []tcpconn.Conn {
+	return tcpconn.Filter(conns, func(c tcpconn.Conn) bool { return isOwn(c, own) })
 }
 
 func isOwn(c tcpconn.Conn, own map[netip.Addr]bool) bool {
@@ -32,8 +29,7 @@ func (d *drain) awaited(list listing, own map[netip.Addr]bool) func(tcpconn.Conn
 	if d.ownAtMove == nil {
 		d.ownAtMove = make(map[tcpconn.Flow]bool)
 		for _, conns := range list.conns {
-			_, local := splitOwn(conns, own)
-			for _, c := range local {
+			for c := range tcpconn.Paced(onlyOwn(conns, own)) {
 				d.ownAtMove[c.Flow] = true
 			}
 		}
@@ -51,10 +47,6 @@ func (d *drain) withLatecomers(local []tcpconn.Conn, drained []netip.Addr, own m
 	if list.conns == nil || d.cfg.Node.Role(d.group).Owning {
 		return local
 	}
-	local = slices.DeleteFunc(local, func(c tcpconn.Conn) bool { return slices.Contains(drained, c.Local.Addr()) })
-	for _, ip := range drained {
-		_, late := splitOwn(list.conns[ip], own)
-		local = append(local, late...)
-	}
-	return local
+	local = tcpconn.Filter(local, func(c tcpconn.Conn) bool { return !slices.Contains(drained, c.Local.Addr()) })
+	return tcpconn.Join(local, onlyOwn(connsTo(drained, list.conns), own))
 }

@@ -82,7 +82,7 @@ type flowList map[netip.Addr][]byte
 // pack returns a list of the first maxFlows connections.
 func pack(conns []tcpconn.Conn) flowList {
 	list := make(flowList)
-	for _, c := range conns[:min(len(conns), maxFlows)] {
+	for c := range tcpconn.Paced(conns[:min(len(conns), maxFlows)]) {
 		b := binary.BigEndian.AppendUint16(list[c.Local.Addr()], c.Local.Port())
 		list[c.Local.Addr()] = append(binary.BigEndian.AppendUint16(b, c.Remote.Port()), c.Remote.Addr().AsSlice()...)
 	}
@@ -96,6 +96,7 @@ func (l flowList) unpack() (flows []tcpconn.Flow, err error) {
 		if !local.IsValid() || len(b)%size != 0 || len(flows)+len(b)/size > maxFlows {
 			return nil, fmt.Errorf("the list of connections to %v is malformed, or has more than %d", local, maxFlows)
 		}
+		flows = slices.Grow(flows, len(b)/size)
 		for f := range slices.Chunk(b, size) {
 			if remote, _ := netip.AddrFromSlice(f[4:]); remote.IsGlobalUnicast() {
 				flows = append(flows, tcpconn.Flow{

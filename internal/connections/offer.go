@@ -133,8 +133,10 @@ func (s *Service) rememberOwn(o offer, routes map[netip.Addr]route) error {
 		return nil
 	}
 	conns, _, err := s.cfg.Kernel.Translated(slices.Collect(maps.Keys(routes)))
-	for i := 0; i < len(conns) && err == nil; i++ {
-		err = s.cfg.Kernel.Remember(conns[i].Remote, conns[i].Local, uint64(o.Move))
+	for c := range tcpconn.Paced(conns) {
+		if err := s.cfg.Kernel.Remember(c.Remote, c.Local, uint64(o.Move)); err != nil {
+			return err
+		}
 	}
 	return err
 }

@@ -3,6 +3,8 @@ package connections
 import (
 	"net"
 	"net/netip"
+	"reflect"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +13,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/sys/stopbudget"
+	"github.com/raftvip/raftvip/internal/sys/tcpconn"
 	"github.com/raftvip/raftvip/vip"
 	"github.com/raftvip/raftvip/vip/guard"
 )
@@ -290,5 +293,59 @@ func TestRelayNeedsARunningEthernetInterface(t *testing.T) {
 		if at.source.String() != tc.want && (err == nil || !strings.Contains(err.Error(), tc.want)) {
 			t.Errorf("%+v: %v, %v", tc, at.source, err)
 		}
+	}
+}
+
+// Nothing interrupts a copy of the list, or the garbage collection after it.
+func TestMoveMakesFewCopiesOfALongList(t *testing.T) {
+	inWorld(t, config.Instance{}, func(w *world) {
+		const count = 200_000
+		var before, after runtime.MemStats
+		w.a.serve(count)
+		runtime.ReadMemStats(&before)
+		w.move(w.a, w.b)
+		time.Sleep(time.Second)
+		runtime.ReadMemStats(&after)
+		expect(w, "status", w.a.service.Status(), api.Connections{Reset: count})
+		if copies := (after.TotalAlloc - before.TotalAlloc) / uint64(count*reflect.TypeFor[tcpconn.Conn]().Size()); copies > 4 {
+			t.Errorf("the move allocated %d times the size of the list", copies)
+		}
+	})
+}
+
+func TestGuardLetsAllResetsOfASlowMachineOut(t *testing.T) {
+	inWorld(t, config.Instance{}, func(w *world) {
+		w.a.do(func() { w.a.resetTakes = 300 * time.Microsecond })
+		w.a.serve(50_000)
+		w.move(w.a, w.b)
+		time.Sleep(time.Minute)
+		expect(w, "status", w.a.service.Status(), api.Connections{Reset: 50_000})
+		w.expectNothingDrains()
+	})
+}
+
+func TestManyResetsEndBeforeTheServiceStops(t *testing.T) {
+	const count = 20_000
+	for name, tc := range map[string]struct {
+		drain    time.Duration
+		stopping int
+		early    bool
+	}{
+		"a stop waits":                {stopbudget.Drain, 1, true},
+		"no stop waits":               {stopbudget.Drain, 0, false},
+		"the drain outlasts the stop": {time.Minute, 1, false},
+	} {
+		inWorld(t, config.Instance{DrainConnections: tc.drain}, func(w *world) {
+			w.a.do(func() { w.a.resetTakes, w.a.outlook.Stopping = 40*time.Microsecond, tc.stopping })
+			w.a.serve(1) // a hundred long listings would slow the test down
+			w.move(w.a, w.b)
+			time.Sleep(stopbudget.Drain - 3*time.Second)
+			w.a.serve(count)
+			time.Sleep(time.Second)
+			expect(w, name+": connections 2 s before the stop", len(w.a.now().conns), count)
+			time.Sleep(2 * time.Second)
+			expect(w, name+": all are reset at the stop", len(w.a.now().conns) == 0, tc.early)
+			w.a.serve(0)
+		})
 	}
 }

@@ -87,11 +87,7 @@ func (sh *sharer) step(ctx context.Context) (pause time.Duration) {
 func shareOf(groups map[string][]netip.Addr, conns map[netip.Addr][]tcpconn.Conn) (_ share, complete bool) {
 	all, room := share{Groups: make(map[string]flowList)}, maxFlows
 	for group, addrs := range groups {
-		var open []tcpconn.Conn
-		for _, ip := range addrs {
-			open = append(open, conns[ip]...)
-		}
-		open = established(open)
+		open := tcpconn.Filter(connsTo(addrs, conns), isEstablished)
 		all.Groups[group] = pack(open[:min(len(open), max(room, 0))])
 		room -= len(open)
 	}

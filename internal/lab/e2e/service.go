@@ -18,11 +18,11 @@ import (
 // haproxyFile answers each request with the machine's name.
 const haproxyFile = `global
     nbthread 1
-    maxconn 2000
+    maxconn 9500
 defaults
     mode http
     option idle-close-on-response
-    timeout client 1m
+    timeout client 10m
     timeout server 1m
     timeout connect 5s
 frontend web
@@ -52,13 +52,22 @@ type Requests struct {
 }
 
 // RequestDuring makes a request to port 80 of an address at every interval while f runs.
-func RequestDuring(from *netlab.Host, to netip.Addr, interval time.Duration, f func() error) (r Requests, err error) {
+func RequestDuring(from *netlab.Host, to netip.Addr, interval time.Duration, f func() error) (Requests, error) {
+	return requestDuring(func() error { return from.Do(func() error { return getOnce(to) }) }, interval, f)
+}
+
+// RequestFromHere is RequestDuring in the network namespace of this process.
+func RequestFromHere(to netip.Addr, interval time.Duration, f func() error) (Requests, error) {
+	return requestDuring(func() error { return getOnce(to) }, interval, f)
+}
+
+func requestDuring(request func() error, interval time.Duration, f func() error) (r Requests, err error) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	succeeded, stop := []time.Time{time.Now()}, make(chan struct{})
 	one := func() {
 		began := time.Now()
-		err := from.Do(func() error { return getOnce(to) })
+		err := request()
 		took := time.Since(began)
 		mu.Lock()
 		defer mu.Unlock()

@@ -15,28 +15,20 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/packetsock"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // Abort ends connections at their server and in conntrack, and sends each client a reset. It returns the
 // connections for which it could send none. A local program gets ECONNABORTED.
 func Abort(conns []Conn) (missed []Conn, _ error) {
-	var sockets, forwarded, translated []Conn
-	for _, c := range conns {
-		switch {
-		case c.family != 0:
-			sockets = append(sockets, c)
-		case !c.Opening:
-			forwarded = append(forwarded, c)
-		}
-		if c.nat != nil {
-			translated = append(translated, c)
-		}
-	}
+	sockets := Filter(conns, func(c Conn) bool { return c.family != 0 })
+	forwarded := Filter(conns, func(c Conn) bool { return c.family == 0 && !c.Opening })
+	translated := Filter(conns, func(c Conn) bool { return c.nat != nil })
 	missed, err := destroy(sockets)
 	errs := []error{err}
 	if len(forwarded) > 0 {
 		more, err := resetForwarded(forwarded)
-		missed, errs = append(missed, more...), append(errs, err)
+		missed, errs = Join(missed, more), append(errs, err)
 	}
 	if len(translated) > 0 { // last, because the resets need the translation
 		errs = append(errs, forget(translated))
@@ -61,6 +53,7 @@ type resetter struct {
 	out     sender
 	waiting map[Flow]Conn // by the backend's flow
 	reset   map[Flow]bool
+	pace    wait.Pacer
 }
 
 func resetForwarded(conns []Conn) (missed []Conn, err error) {
@@ -69,7 +62,7 @@ func resetForwarded(conns []Conn) (missed []Conn, err error) {
 	if err = r.run(conns); err != nil {
 		err = fmt.Errorf("reset translated connections: %w", err)
 	}
-	return slices.DeleteFunc(conns, func(c Conn) bool { return r.reset[c.Flow] }), err
+	return Filter(conns, func(c Conn) bool { return !r.reset[c.Flow] }), err
 }
 
 func (r *resetter) run(conns []Conn) (first error) {
@@ -89,6 +82,7 @@ func (r *resetter) run(conns []Conn) (first error) {
 	_ = packetsock.SetOption(r.replies, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, tickleBuffer) // refused in a user namespace
 	for burst := range slices.Chunk(conns, backendBurst) {
 		for _, c := range burst {
+			r.pace.Rest() // not in await, whose time is limited
 			if err := r.asClient(c, 0, flagSYN); err == nil {
 				r.waiting[c.nat.backend] = c
 			} else if first == nil {

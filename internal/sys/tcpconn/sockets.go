@@ -45,19 +45,15 @@ func request(kind, flags int, c Conn) *nl.NetlinkRequest {
 }
 
 // Sockets returns the connections of all TCP sockets in the network namespace.
-func Sockets() (all []Conn, err error) {
+func Sockets() ([]Conn, error) {
+	var all collector
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
-		err := request(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP, Conn{family: family}).ExecuteIter(unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, func(m []byte) bool {
-			if c, ok := parseSocket(m); ok {
-				all = append(all, c)
-			}
-			return true
-		})
-		if err != nil {
+		req := request(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP, Conn{family: family})
+		if err := all.dump(req, unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, parseSocket); err != nil {
 			return nil, fmt.Errorf("list TCP sockets: %w", err)
 		}
 	}
-	return all, nil
+	return all.conns(), nil
 }
 
 // parseSocket leaves out a socket that its program has closed and whose data has all been acknowledged.
@@ -83,16 +79,13 @@ var ErrNoDestroy = errors.New("the kernel was built without CONFIG_INET_DIAG_DES
 // destroy resets sockets, like "ss -K", and returns those that it did not get to. The kernel compares each
 // socket's cookie, so a newer connection with the same ports is safe.
 func destroy(conns []Conn) (left []Conn, _ error) {
-	socket, err := nl.Subscribe(unix.NETLINK_SOCK_DIAG)
+	kernel, err := openRequester(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return conns, fmt.Errorf("abort TCP sockets: %w", err)
 	}
-	defer socket.Close()
-	shared := map[int]*nl.SocketHandle{unix.NETLINK_SOCK_DIAG: {Socket: socket}}
+	defer kernel.close()
 	for i, c := range conns {
-		req := request(unix.SOCK_DESTROY, unix.NLM_F_ACK, c)
-		req.Sockets = shared
-		switch _, err := req.Execute(unix.NETLINK_SOCK_DIAG, 0); {
+		switch err := kernel.do(request(unix.SOCK_DESTROY, unix.NLM_F_ACK, c)); {
 		case err == nil, errors.Is(err, unix.ENOENT), errors.Is(err, unix.ESTALE):
 		case !errors.Is(err, unix.EOPNOTSUPP):
 			return conns[i:], fmt.Errorf("abort the TCP socket of %v: %w", c.Remote, err)

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/sys/inetsum"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -23,7 +24,7 @@ const tickleBuffer = 8 << 20
 
 // Tickle sends each flow's peer a segment that is outside its window. The peer replies with the right
 // numbers (RFC 9293 3.10.7.4), and a kernel without the connection resets it. A live connection is not
-// harmed. Tickle never blocks. It tries every flow and returns the first error.
+// harmed. Tickle never waits for the network. It tries every flow and returns the first error.
 //
 // Each round has another sequence number, in case one lies in a peer's window. Even rounds send a SYN-ACK,
 // which Linux's NAT passes without checking its numbers. Odd ones send an ACK, for filters that refuse that.
@@ -33,7 +34,9 @@ func Tickle(flows []Flow, round int) (first error) {
 	if round%2 == 0 {
 		flags |= flagSYN
 	}
+	var pace wait.Pacer
 	for _, f := range flows {
+		pace.Rest()
 		if err := out.send(f, uint32(round)<<30, flags, true); err != nil && first == nil {
 			first = fmt.Errorf("send tickle ACKs from %v: %w", f.Local.Addr(), err)
 		}

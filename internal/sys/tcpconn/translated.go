@@ -60,7 +60,7 @@ const maxFiltered = 4
 
 // Translated returns the connections to these addresses whose destination address or port netfilter
 // rewrites, such as those to a container's published port. Local is the destination that the client used.
-func Translated(addrs []netip.Addr) (all []Conn, err error) {
+func Translated(addrs []netip.Addr) ([]Conn, error) {
 	// A dump would load the conntrack modules on a machine that does not use them.
 	if count, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count"); errors.Is(err, fs.ErrNotExist) || string(count) == "0\n" {
 		return nil, nil
@@ -69,19 +69,18 @@ func Translated(addrs []netip.Addr) (all []Conn, err error) {
 	for _, a := range addrs {
 		wanted[a] = true
 	}
+	var all collector
 	for _, to := range dumpsFor(addrs) {
-		err := dumpRequest(to).ExecuteIter(unix.NETLINK_NETFILTER, 0, func(m []byte) bool {
+		err := all.dump(dumpRequest(to), unix.NETLINK_NETFILTER, 0, func(m []byte) (Conn, bool) {
+			c, ok := parseEntry(m)
 			// An older kernel ignores the filter.
-			if c, ok := parseEntry(m); ok && wanted[c.Local.Addr()] && (to.IsUnspecified() || to == c.Local.Addr()) {
-				all = append(all, c)
-			}
-			return true
+			return c, ok && wanted[c.Local.Addr()] && (to.IsUnspecified() || to == c.Local.Addr())
 		})
 		if err != nil {
 			return nil, fmt.Errorf("list conntrack entries: %w", err)
 		}
 	}
-	return all, nil
+	return all.conns(), nil
 }
 
 // dumpsFor returns the destination of each dump; an unspecified one stands for its family. The kernel's
@@ -184,16 +183,15 @@ func parseEntry(m []byte) (c Conn, ok bool) {
 // forget deletes the connections' conntrack entries. The kernel compares each entry's ID, so a newer
 // connection with the same ports is safe.
 func forget(conns []Conn) error {
-	socket, err := nl.Subscribe(unix.NETLINK_NETFILTER)
+	kernel, err := openRequester(unix.NETLINK_NETFILTER)
 	if err != nil {
 		return fmt.Errorf("delete conntrack entries: %w", err)
 	}
-	defer socket.Close()
-	shared := map[int]*nl.SocketHandle{unix.NETLINK_NETFILTER: {Socket: socket}}
+	defer kernel.close()
 	for _, c := range conns {
 		req := conntrackRequest(nl.IPCTNL_MSG_CT_DELETE, unix.NLM_F_ACK, c.Local.Addr())
-		req.Sockets, req.RawData = shared, c.nat.key
-		if _, err := req.Execute(unix.NETLINK_NETFILTER, 0); err != nil && !errors.Is(err, unix.ENOENT) {
+		req.RawData = c.nat.key
+		if err := kernel.do(req); err != nil && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("delete the conntrack entry of %v: %w", c.Remote, err)
 		}
 	}
