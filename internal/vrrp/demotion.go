@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/vrrpcompat"
+	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
 )
 
 // This file decides when a hybrid instance lets a VRRP peer preempt it, because its service is down.
@@ -38,15 +39,45 @@ type demotionInputs struct {
 	master, memberIsMaster bool
 	// tolerated is how long a master can advertise a low priority before a peer may preempt it.
 	tolerated time.Duration
+	// peer is the last advertisement if it came from outside the cluster, or zero.
+	peer vrrpnet.Speaker
 }
 
-// A demotion says whether an instance has lowestPriority.
+// A demotion says whether an instance has a lowered priority.
 type demotion struct {
 	active             bool
 	wasMaster, wasDown bool
 	downSince          time.Duration
 	// startsBy is the time by which the hooks should have started the service.
 	startsBy time.Duration
+	// peer is the last peer heard since the service went down, and peerBest its highest priority in that time.
+	peer     vrrpnet.Speaker
+	peerBest uint8
+}
+
+// priority returns what to advertise instead of own. A peer that has lowered its priority fails a check too. It
+// must recover before it preempts, because the service here may need the addresses, or more time to start.
+func (d demotion) priority(own uint8) uint8 {
+	switch {
+	case !d.active:
+		return own
+	case d.peer.Priority < d.peerBest:
+		return min(own, d.peer.Priority+1, d.peerBest-1)
+	}
+	return lowestPriority
+}
+
+func (d demotion) notePeer(in demotionInputs) demotion {
+	switch {
+	case !in.Down && !in.New: // the operator may have lowered the peer's priority for good
+		d.peer, d.peerBest = vrrpnet.Speaker{}, 0
+	case !in.Down || in.peer.HeardAt <= d.downSince: // not heard during this failure
+	case in.peer.Addr != d.peer.Addr:
+		d.peer, d.peerBest = in.peer, in.peer.Priority
+	default:
+		d.peer, d.peerBest = in.peer, max(d.peerBest, in.peer.Priority)
+	}
+	return d
 }
 
 func (d demotion) step(now time.Duration, in demotionInputs) demotion {
@@ -69,7 +100,7 @@ func (d demotion) step(now time.Duration, in demotionInputs) demotion {
 	default: // a service that notify_master starts is always down on a backup
 		d.active = in.Down && !in.HasMasterHook
 	}
-	return d
+	return d.notePeer(in)
 }
 
 // mayDemote is false for the address owner, which may ignore other masters, and while migrate takes over from keepalived.
@@ -82,8 +113,11 @@ func (p *virtualRouter) demotionInputs(s Services, own vrrpcompat.MachineConfig)
 	// The last advertisement with the full priority may be one interval old.
 	in := demotionInputs{Services: s, master: p.tenure.held, tolerated: time.Duration(own.DownTimerAdverts-1) * own.Interval}
 	if p.speaker != nil && (s.Down || s.New) {
-		other := p.speaker.Status().Other
-		in.memberIsMaster = other != nil && slices.Contains(p.clusterPeers, other.Addr)
+		st := p.speaker.Status()
+		in.memberIsMaster = st.Other != nil && slices.Contains(p.clusterPeers, st.Other.Addr)
+		if !slices.Contains(p.clusterPeers, st.LastHeard.Addr) {
+			in.peer = st.LastHeard
+		}
 	}
 	return in
 }

@@ -1,11 +1,13 @@
 package vrrp
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
 )
 
 func TestDemotion(t *testing.T) {
@@ -38,6 +40,38 @@ func TestDemotion(t *testing.T) {
 		}
 		if got != tt.want {
 			t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestDemotionBesideAFailingPeer(t *testing.T) {
+	// Each second, the service is up (u) or down (d), and peer a or b advertises a priority, or none does (-).
+	for _, tt := range []struct {
+		name, service, peer string
+		heard               []uint8
+		want                uint8
+	}{
+		{"a healthy peer", "ddd", "-aa", []uint8{0, 100, 100}, 1},
+		{"a failing peer", "dddd", "-aa-", []uint8{0, 100, 40, 0}, 41},
+		{"it recovers", "dddd", "-aaa", []uint8{0, 100, 40, 100}, 1},
+		{"it can always preempt again", "ddd", "-aa", []uint8{0, 100, 99}, 99},
+		{"it is still preferred", "ddd", "-aa", []uint8{0, 200, 180}, 150},
+		{"another peer", "ddd", "-ab", []uint8{0, 100, 40}, 1},
+		{"the service has run since", "dddudd", "-aa--a", []uint8{0, 200, 100, 0, 0, 100}, 1},
+		{"a change before the failure", "uudd", "-a-a", []uint8{0, 100, 0, 90}, 1},
+	} {
+		var d demotion
+		var in demotionInputs
+		for i, priority := range tt.heard {
+			now := time.Duration(i) * time.Second
+			if tt.peer[i] != '-' {
+				in.peer = vrrpnet.Speaker{Addr: netip.AddrFrom4([4]byte{192, 0, 2, tt.peer[i]}), Priority: priority, HeardAt: now}
+			}
+			in.Down = tt.service[i] == 'd'
+			d = d.step(now, in)
+		}
+		if got := d.priority(150); got != tt.want {
+			t.Errorf("%s: got %d, want %d", tt.name, got, tt.want)
 		}
 	}
 }

@@ -284,9 +284,8 @@ func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config
 	if !mayDemote(c, file) {
 		services = Services{}
 	}
-	if p.demotion = p.demotion.step(h.now(), p.demotionInputs(services, settings.machine)); p.demotion.active {
-		priority = lowestPriority
-	}
+	p.demotion = p.demotion.step(h.now(), p.demotionInputs(services, settings.machine))
+	priority = p.demotion.priority(priority)
 	if p.speaker != nil && (reflect.DeepEqual(p.settings, settings) || h.reconfigure(p, settings)) {
 		h.adjust(p, addrs, priority)
 		return

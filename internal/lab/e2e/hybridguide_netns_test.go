@@ -126,6 +126,28 @@ func TestHybridGuideWithAHookThatStartsTheService(t *testing.T) {
 	f.awaitPageFrom(lb1)
 }
 
+// The failed peer only lowers its priority, and the hook returns long before the service runs.
+func TestHybridGuideWithASlowServiceAndAFailingPeer(t *testing.T) {
+	f, lb1, lb2 := newHybridSite(t, "notify /root/role\n")
+	const (
+		role   = "#!/bin/sh\nif [ $3 = MASTER ]; then systemctl --no-block start haproxy; else systemctl stop haproxy; fi\n"
+		script = "vrrp_script web {\nscript \"/bin/systemctl is-active haproxy\"\nweight -100\n}\n"
+	)
+	weighted := strings.Replace(f.run(lb2, "cat "+keepalivedFile), "priority 100", "priority 200\ntrack_script {\nweb\n}", 1)
+	must(t, lb2.WriteFile(keepalivedFile, script+weighted, 0o644))
+	f.run(lb2, "systemctl reload keepalived")
+	must(t, lb1.WriteFile("/root/role", role, 0o755))
+	must(t, lb1.WriteFile("/etc/systemd/system/haproxy.service.d/slow.conf", "[Service]\nExecStartPre=/bin/sleep 12\n", 0o644))
+	f.run(lb1, "systemctl daemon-reload && systemctl stop haproxy && raftvip init --service haproxy --now")
+	f.keepsServing(lb2)
+
+	f.run(lb2, "systemctl stop haproxy")
+	f.awaitPageFrom(lb1)
+	f.keepsServing(lb1)
+	f.run(lb2, "systemctl start haproxy")
+	f.awaitPageFrom(lb2)
+}
+
 func TestHybridGuideWithAPair(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	f := newFleet(t, 3)
