@@ -36,8 +36,8 @@ type survivor struct {
 	token    state.TokenRecord
 }
 
-// RecordPeerSeen records that the LAN has shown the peer, and whether it serves a group.
-func (k *Keeper) RecordPeerSeen(group string, serves bool) {
+// Sight records that the LAN has shown the peer, and whether it serves a group. The name is released through cluster.Options.Pair.
+func (k *Keeper) Sight(group string, serves bool) {
 	s := &k.survivor
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -278,7 +278,7 @@ func (l *loop) reportPeer(it iteration, g watched, in input) {
 	claims := in.claimed && !in.leased
 	advertises := l.hearsPeer(it) && !l.peer.has(stopping)
 	if claims || advertises || in.probed {
-		l.cfg.Keeper.RecordPeerSeen(g.id, claims || in.peer.state == serving)
+		l.cfg.Keeper.Sight(g.id, claims || in.peer.state == serving)
 	}
 }
 
