@@ -187,7 +187,7 @@ func (s cloudSite) try(ctx context.Context, e *cloudEvent) error {
 	if s.daemon == "keepalived" {
 		trials = &e.Keepalived
 	}
-	got, err := e2e.RequestDuring(s.Router, s.VIP, 5*time.Millisecond, func() error {
+	got, err := requestDuring(s.Router, s.VIP, 5*time.Millisecond, func() error {
 		return errors.Join(e.do(ctx, holder, s.daemon), wait.Sleep(ctx, cloudWatch))
 	})
 	trials.Gaps, trials.Moves = append(trials.Gaps, got.Gap), trials.Moves+s.Moves()-before

@@ -23,6 +23,7 @@ import (
 )
 
 func main() {
+	runIfClient()
 	o, err := parseOptions(os.Args[1:], os.Stderr)
 	switch {
 	case errors.Is(err, flag.ErrHelp):

@@ -23,6 +23,8 @@ const checkedURL = "http://127.0.0.1/"
 // byRaftvip is the quick start, or a variant of it.
 type byRaftvip struct {
 	three, checksURL, drains bool
+	// drainFor replaces the default time for draining.
+	drainFor time.Duration
 	// sync is added to each fsync of the daemon.
 	sync time.Duration
 }
@@ -74,6 +76,9 @@ func (r byRaftvip) start(ctx context.Context, _ *netlab.Lab, machines []*netlab.
 		if err == nil {
 			_, err = m.Must(ctx, "raftvip join lb1 --now --token "+ticket.Token)
 		}
+	}
+	if err == nil && r.drainFor > 0 {
+		_, err = machines[0].Must(ctx, fmt.Sprint("raftvip set --drain ", r.drainFor))
 	}
 	return err
 }

@@ -39,7 +39,6 @@ func (b *bench) manualSteps() (out []step, err error) {
 	series(three, b.n, all...)
 	series(sameDetection, b.n, "power", "link", "kill", "term")
 	series(sameDetection, b.n/10, "freeze", "deaf") // the outcome does not vary
-	series(b.raftvip(pairHeartbeats[0]), b.n, "power")
 	for _, p := range b.builds(0)[1:] {
 		for _, tiebreak := range []string{"lan", ""} {
 			p.Tiebreak = tiebreak
@@ -50,6 +49,7 @@ func (b *bench) manualSteps() (out []step, err error) {
 	out, err = append(out, pairs...), errors.Join(err, pairErr)
 	out = append(out, b.reactionSteps()...)
 	out = append(out, b.serviceSteps()...)
+	out = append(out, b.restartSteps()...)
 	out = append(out, withTrials(b.n/3).pacemakerSteps()...)
 	out = append(out, b.cloudSteps()...)
 
@@ -74,7 +74,7 @@ func (b *bench) manualSteps() (out []step, err error) {
 	}
 
 	out = append(out, b.ownersStep(three, defaultHeartbeat, 64, max(1, b.n/4)))
-	out = append(out, withTrials(b.n/4).connectionSteps()...)
+	out = append(out, b.connectionSteps()...)
 	out = append(out, b.tablesSteps()...)
 	return append(out, b.interfaceSteps()...), err
 }

@@ -104,6 +104,7 @@ no processor stood still for longer than %s ms; "all" has every trial. docs/dev/
 	r.writeGaps(w)
 	r.Connections.write(w)
 	r.Service.write(w)
+	r.Restart.write(w)
 	r.Reaction.write(w)
 	r.Interfaces.write(w)
 	r.Tables.write(w)

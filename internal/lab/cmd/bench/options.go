@@ -18,7 +18,7 @@ import (
 
 // sectionNames are what a run consists of, in this order.
 var sectionNames = []string{
-	"gaps", pairSection, "moves", "connections", "service", reactionSection, pacemakerSection, "cloud",
+	"gaps", pairSection, "moves", "connections", "service", restartSection, reactionSection, pacemakerSection, "cloud",
 	"elections", "loss", "link", "addresses", "load", "idle", "groups", "scale", "growth", "size", tablesSection, interfacesSection,
 }
 
@@ -99,7 +99,7 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	f.StringVar(&o.older, "older", "", "also measure this `PROGRAM`, an older raftvip, in gaps, moves, loss, link, idle, groups, reaction, tables and interfaces")
 	f.BoolVar(&o.headline, "headline", false, "only loss, a full link, the moves of a restart, 1 and 64 groups, and three idle nodes")
 	f.BoolVar(&o.manual, "manual", false, "measure what the manual quotes, in place of -sections")
-	f.StringVar(&o.publish, "publish", "", "measure nothing; write this JSON `REPORT` of -manual, or of the sections reaction, tables, interfaces and cloud, into README.md and docs/performance.md")
+	f.StringVar(&o.publish, "publish", "", "measure nothing; write this JSON `REPORT` of -manual, or of the sections "+strings.Join(publishedAlone, ", ")+", into README.md and docs/performance.md")
 	f.DurationVar(&o.threshold, "stall", 10*time.Millisecond, "how long the machine may stand still in a clean trial; 5ms at least")
 	f.StringVar(&o.out, "out", "bin/bench", "where DATE-COMMIT.md and .json are written")
 	f.StringVar(&o.commit, "commit", "", "what is measured (default: ask git)")

@@ -122,6 +122,7 @@ func (b *bench) pacemakerSteps() []step {
 	for _, e := range events {
 		e.by, e.trials, e.lasts, e.every = byPacemaker{}, b.n, 4*time.Second, slowClient
 	}
+	b.rep.Service = append(b.rep.Service, events...)
 	return b.eventSteps(pacemakerSection, events)
 }
 
@@ -130,8 +131,8 @@ func (r *report) publishPacemaker(w io.Writer) {
 		return
 	}
 	t := table("On the owner", r.Pacemaker)
-	t.add("power loss", r.serviceCell(servedPacemaker, machineDies).withN())
-	t.add("HAProxy is killed", r.serviceCell(servedPacemaker, killed).withN())
-	t.add("the daemon is stopped", r.serviceCell(servedPacemaker, managerStops).withN())
+	t.add("power loss", r.Service.cell(servedPacemaker, machineDies).withN())
+	t.add("HAProxy is killed", r.Service.cell(servedPacemaker, killed).withN())
+	t.add("the daemon is stopped", r.Service.cell(servedPacemaker, managerStops).withN())
 	t.write(w)
 }

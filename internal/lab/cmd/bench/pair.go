@@ -33,7 +33,7 @@ func pairsOf(p trial.Raftvip) []trial.Raftvip {
 }
 
 // pairSteps cut the power of either node of a pair, at each timeout and with each kind of gateway.
-// The series that stand beside keepalived in the README have all trials.
+// The series that stand beside keepalived in the manual have all trials.
 func (b *bench) pairSteps() (out []step, _ error) {
 	faults, err := trial.Find("power", standbyDies)
 	if err != nil {
@@ -55,16 +55,6 @@ func (b *bench) pairSteps() (out []step, _ error) {
 		}
 	}
 	return out, nil
-}
-
-// shortestRow is the README's row for the shortest timeout of each product.
-func (r *report) shortestRow() []string {
-	three := trial.Raftvip{Heartbeat: pairHeartbeats[0]}
-	row := []string{"power loss at a timeout of 30 ms, or adverts of 10 ms"}
-	for _, p := range []trial.Product{pairsOf(three)[0], three, fastestKeepalived} {
-		row = append(row, r.gapCell(p.Name(), "power").short())
-	}
-	return row
 }
 
 func (r *report) publishPairs(w io.Writer) {

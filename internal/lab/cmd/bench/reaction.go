@@ -216,9 +216,9 @@ func (r reactionResults) headline() []string {
 }
 
 func (r reactionResults) writeTables(w io.Writer) {
-	t := table("HAProxy is killed", "the peer announces after", "new connections fail for", "refused", "reset")
+	t := table("HAProxy is killed", "the peer announces after", "new connections fail for", "slowest request", "refused", "reset")
 	for _, c := range r.Crashes {
-		t.add(c.Title, cellOf(c.Announced).withN(), cellOf(c.Clients.Gaps).withN(), fmt.Sprint(c.Clients.Refused), fmt.Sprint(c.Clients.Reset))
+		t.add(c.Title, cellOf(c.Announced).withN(), cellOf(c.Clients.Gaps).withN(), cellOf(c.Clients.Slowest).short(), fmt.Sprint(c.Clients.Refused), fmt.Sprint(c.Clients.Reset))
 	}
 	t.write(w)
 	t = table("The owner loses power", "from its last heartbeat until the peer announces")

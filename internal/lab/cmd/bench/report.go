@@ -27,6 +27,7 @@ type report struct {
 
 	Connections connectionResults `json:"connections,omitzero"`
 	Service     serviceResults    `json:"service,omitempty"`
+	Restart     restartResults    `json:"restart,omitempty"`
 	Reaction    reactionResults   `json:"reaction,omitzero"`
 	Interfaces  interfaceResults  `json:"interfaces,omitempty"`
 	Tables      tablesResults     `json:"tables,omitempty"`

@@ -32,6 +32,11 @@ type serviceEvent struct {
 	Refused int             `json:"refused"`
 	Reset   int             `json:"reset"`
 	Moves   int             `json:"moves"`
+	// Slowest has the longest time of each trial that a successful request took.
+	Slowest []time.Duration `json:"slowest_ns"`
+	// Open is the number of idle connections before each trial. LeftOpen counts those of all trials whose client was not told.
+	Open     int `json:"open,omitempty"`
+	LeftOpen int `json:"left_open,omitempty"`
 	// Stayed counts the trials in which the client failed until the end.
 	Stayed int `json:"stayed,omitempty"`
 	// Requests and Errors are those of wrk in the Loaded trials.
@@ -78,7 +83,7 @@ func (b *bench) serviceSteps() []step {
 	few := max(1, b.n/6)
 	events := serviceResults{
 		{Event: "is stopped", command: "systemctl stop haproxy", trials: b.n, lasts: brief},
-		{Event: "is restarted", command: "systemctl restart haproxy", trials: b.n, lasts: brief},
+		{Event: "is restarted", command: restartHAProxy, trials: b.n, lasts: brief},
 		{Event: upgraded, command: upgrade, trials: few, lasts: brief},
 		{Event: "is reloaded", command: "systemctl reload haproxy", trials: few, lasts: brief},
 		{Event: "is restarted under wrk, with drain_connections", command: "sleep 1; systemctl restart haproxy", trials: few, lasts: time.Second, wrk: true, by: byRaftvip{drains: true}},
@@ -100,10 +105,11 @@ func (b *bench) serviceSteps() []step {
 			{by: usual, Event: paused, trials: 10, lasts: 3 * time.Second, pauses: true},
 		}...)
 	}
+	b.rep.Service = append(b.rep.Service, events...)
 	return b.eventSteps("service", events)
 }
 
-// eventSteps adds the events to the report, and returns the steps that measure them.
+// eventSteps returns the steps that measure the events.
 func (b *bench) eventSteps(section string, events serviceResults) (steps []step) {
 	// Events share a pair of machines, unless they need another file or end a machine. The pauses come
 	// last, because they raise the timeout.
@@ -111,7 +117,7 @@ func (b *bench) eventSteps(section string, events serviceResults) (steps []step)
 	add := func(name string, trials func(*serviceEvent) int, all ...*serviceEvent) {
 		takes := 2 * opening
 		for _, e := range all {
-			takes += time.Duration(trials(e)) * (e.lasts + time.Second)
+			takes += time.Duration(trials(e)) * e.takes()
 		}
 		steps = append(steps, step{
 			section: section, name: all[0].Product + ": " + name, theirs: !all[0].ours(), takes: takes,
@@ -136,8 +142,12 @@ func (b *bench) eventSteps(section string, events serviceResults) (steps []step)
 	for _, all := range shared {
 		add("faults of HAProxy", planned, all...)
 	}
-	b.rep.Service = append(b.rep.Service, events...)
 	return steps
+}
+
+// takes is about how long a trial takes.
+func (e *serviceEvent) takes() time.Duration {
+	return e.lasts + time.Second + time.Duration(e.Open)*150*time.Microsecond
 }
 
 func (e *serviceEvent) ours() bool { return e.Product == servedPair || e.Product == servedThree }
@@ -167,19 +177,19 @@ func (events serviceResults) without(product string) serviceResults {
 
 // table leaves out the events that the run did not reach.
 func (events serviceResults) table() *grid {
-	t := table("product", "HAProxy on the owner", "trials", "new connections fail for", "refused", "reset", "moves")
+	t := table("product", "HAProxy on the owner", "trials", "new connections fail for", "slowest request", "refused", "reset", "moves")
 	for _, e := range events {
 		switch moves := fmt.Sprint(e.Moves); {
 		case e.Requests > 0:
-			t.add(e.Product, e.Event, fmt.Sprint(e.Loaded), fmt.Sprintf("%d errors in %d requests", e.Errors, e.Requests), "-", "-", "-")
+			t.add(e.Product, e.Event, fmt.Sprint(e.Loaded), fmt.Sprintf("%d errors in %d requests", e.Errors, e.Requests), "-", "-", "-", "-")
 		case e.Paused > 0:
-			t.add(e.Product, e.Event, "1", fmt.Sprintf("%d of %d pauses cut open connections", e.Cutting, e.Paused), "-", "-", "-")
+			t.add(e.Product, e.Event, "1", fmt.Sprintf("%d of %d pauses cut open connections", e.Cutting, e.Paused), "-", "-", "-", "-")
 		case len(e.Gaps) == 0:
 		case !e.ours():
 			moves = "-"
 			fallthrough
 		default:
-			t.add(e.Product, e.Event, fmt.Sprint(len(e.Gaps)), e.gapText(), fmt.Sprint(e.Refused), fmt.Sprint(e.Reset), moves)
+			t.add(e.Product, e.Event, fmt.Sprint(len(e.Gaps)), e.gapText(), cellOf(e.Slowest).short(), fmt.Sprint(e.Refused), fmt.Sprint(e.Reset), moves)
 		}
 	}
 	return t

@@ -50,7 +50,7 @@ func (b *bench) tryEvents(ctx context.Context, events serviceResults, trials fun
 				if err := e.try(ctx, lab, machines); err != nil {
 					return fmt.Errorf("%s: %w", e.Event, err)
 				}
-				b.plan.advance(e.lasts + time.Second)
+				b.plan.advance(e.takes())
 			}
 		}
 		return nil
@@ -82,6 +82,21 @@ func (e *serviceEvent) try(ctx context.Context, lab *netlab.Lab, machines []*net
 	if err != nil {
 		return err
 	}
+	if e.Open == 0 {
+		return e.tryOn(ctx, lab, machines, owner)
+	}
+	return e2e.WithIdleClients(ctx, lab, owner, serviceVIP, e.Open, func(idle *e2e.IdleClients) error {
+		if has, err := owner.Host.Has(serviceVIP); !has {
+			return errors.Join(err, errors.New("the address has moved while the clients connected"))
+		}
+		err := e.tryOn(ctx, lab, machines, owner)
+		left, countErr := idle.Established(ctx)
+		e.LeftOpen += left
+		return errors.Join(err, countErr)
+	})
+}
+
+func (e *serviceEvent) tryOn(ctx context.Context, lab *netlab.Lab, machines []*netlab.Machine, owner *netlab.Machine) error {
 	other := machines[map[bool]int{false: 0, true: 1}[owner == machines[0]]]
 	if e.standby {
 		owner, other = other, owner
@@ -114,8 +129,9 @@ func (e *serviceEvent) try(ctx context.Context, lab *netlab.Lab, machines []*net
 	if err := countMoves(-1); err != nil {
 		return err
 	}
-	got, err := e2e.RequestDuring(lab.Client(0), serviceVIP, cmp.Or(e.every, time.Millisecond), happen)
+	got, err := requestDuring(lab.Client(0), serviceVIP, cmp.Or(e.every, time.Millisecond), happen)
 	e.Gaps, e.Refused, e.Reset = append(e.Gaps, got.Gap), e.Refused+got.Refused, e.Reset+got.Reset
+	e.Slowest = append(e.Slowest, got.Slowest)
 	err = errors.Join(err, countMoves(1))
 	if err != nil || e.mend == "" {
 		return err

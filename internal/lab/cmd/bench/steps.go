@@ -21,12 +21,15 @@ func (b *bench) raftvip(h time.Duration) trial.Raftvip {
 	return trial.Raftvip{Binary: b.binary, PinDir: b.pins, Heartbeat: h, Ranked: true, Env: b.env}
 }
 
+// olderPrefix begins the name of the older build.
+const olderPrefix = "older "
+
 // builds returns raftvip(h), and the older build if there is one.
 func (b *bench) builds(h time.Duration) []trial.Raftvip {
 	out := []trial.Raftvip{b.raftvip(h)}
 	if b.older != "" {
 		p := b.raftvip(h)
-		p.Binary, p.Older = b.older, "older "+strings.TrimPrefix(filepath.Base(b.older), "raftvip-")
+		p.Binary, p.Older = b.older, olderPrefix+strings.TrimPrefix(filepath.Base(b.older), "raftvip-")
 		out = append(out, p)
 	}
 	return out
@@ -121,6 +124,9 @@ func (b *bench) steps() ([]step, error) {
 	}
 	if b.has("service") {
 		add(b.serviceSteps()...)
+	}
+	if b.has(restartSection) {
+		add(b.restartSteps()...)
 	}
 	if b.has(reactionSection) {
 		add(b.reactionSteps()...)

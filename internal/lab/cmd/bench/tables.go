@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/raftvip/raftvip/internal/lab/e2e"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -37,9 +36,11 @@ type tablesRun struct {
 	Idle    phase   `json:"idle"`
 	Doctor  phase   `json:"doctor"`
 	Bundle  phase   `json:"bundle"`
-	// Lapses and Moves count over all phases.
+	// Lapses and Moves count over those phases.
 	Lapses int `json:"lapses"`
 	Moves  int `json:"moves"`
+
+	Restart tablesRestart `json:"restart"`
 }
 
 // A phase has the worst of its trials.
@@ -61,8 +62,12 @@ func (b *bench) tablesSteps() (out []step) {
 	for _, p := range b.builds(0) {
 		for _, tables := range []netlab.Tables{{}, large} {
 			r := tablesRun{Product: cmp.Or(p.Older, servedPair), Tables: tables}
+			if older(p) && r.isEmpty() {
+				continue // only this build's targets need an empty host
+			}
+			restart := time.Duration(tables.Connections) * time.Millisecond
 			out = append(out, step{
-				section: tablesSection, name: r.title(), theirs: older(p), takes: 5*opening + calm + rest + time.Duration(trials+1)*5*time.Second,
+				section: tablesSection, name: r.title(), theirs: older(p), takes: 5*opening + calm + rest + restart + time.Duration(trials+1)*5*time.Second,
 				run: func(ctx context.Context) error {
 					host, err := newSmallHost(tables)
 					if err != nil {
@@ -157,12 +162,15 @@ func (r *tablesRun) measure(ctx context.Context, lab *netlab.Lab, machines []*ne
 		r.Lapses, r.Moves, err = countUpsets(ctx, machines)
 		r.Lapses, r.Moves = r.Lapses-lapses, r.Moves-moves
 	}
+	if err == nil {
+		err = r.Restart.measure(ctx, lab, machines, host)
+	}
 	return err
 }
 
 // watch runs f while a client makes requests.
 func (p *phase) watch(lab *netlab.Lab, f func() error) error {
-	got, err := e2e.RequestDuring(lab.Client(0), serviceVIP, requestEvery, func() error {
+	got, err := requestDuring(lab.Client(0), serviceVIP, requestEvery, func() error {
 		began := time.Now()
 		err := f()
 		p.Took = max(p.Took, time.Since(began))
@@ -218,10 +226,10 @@ type tablesRow struct {
 	meets  func(empty, large tablesRun) bool
 }
 
-func waitRow(title string, of func(tablesRun) phase) tablesRow {
+func waitRow(title string, limit time.Duration, of func(tablesRun) phase) tablesRow {
 	return tablesRow{
 		title, func(r tablesRun) string { return fmt.Sprint(of(r).Wait.Milliseconds()) },
-		fmt.Sprint("below ", maxClientWait.Milliseconds()), func(_, large tablesRun) bool { return of(large).Wait < maxClientWait },
+		fmt.Sprint("below ", limit.Milliseconds()), func(_, large tablesRun) bool { return of(large).Wait < limit },
 	}
 }
 
@@ -242,12 +250,21 @@ var tablesRows = []tablesRow{
 		},
 	},
 	{title: "`debug bundle`, s", figure: func(r tablesRun) string { return r.Bundle.seconds() }},
-	waitRow("a client's longest wait at rest, ms", func(r tablesRun) phase { return r.Idle }),
-	waitRow("the same during `doctor`", func(r tablesRun) phase { return r.Doctor }),
-	waitRow("the same during `debug bundle`", func(r tablesRun) phase { return r.Bundle }),
+	waitRow("a client's longest wait at rest, ms", maxClientWait, func(r tablesRun) phase { return r.Idle }),
+	waitRow("the same during `doctor`", maxClientWait, func(r tablesRun) phase { return r.Doctor }),
+	waitRow("the same during `debug bundle`", maxClientWait, func(r tablesRun) phase { return r.Bundle }),
 	{
 		"lapses of the lease, and moves", func(r tablesRun) string { return fmt.Sprint(r.Lapses, " and ", r.Moves) },
 		"none", func(_, large tablesRun) bool { return large.Lapses+large.Moves == 0 },
+	},
+	waitRow("restart of HAProxy: a new client's longest wait, ms", maxRestartWait, func(r tablesRun) phase { return r.Restart.phase }),
+	{
+		"restart: lapses, and connections left open", func(r tablesRun) string { return fmt.Sprint(r.Restart.Lapses, " and ", r.Restart.LeftOpen) },
+		"none", func(_, large tablesRun) bool { return large.Restart.Lapses+large.Restart.LeftOpen == 0 },
+	},
+	{
+		"restart: the timeout afterwards, ms", func(r tablesRun) string { return fmt.Sprint(r.Restart.Timeout.Milliseconds()) },
+		"not raised", func(_, large tablesRun) bool { return large.Restart.Timeout == defaultHeartbeat },
 	},
 }
 
@@ -284,7 +301,7 @@ func (all tablesResults) writeTable(w io.Writer) {
 	t.write(w)
 	if i := slices.IndexFunc(all, func(r tablesRun) bool { return !r.isEmpty() }); i >= 0 {
 		size := all[i].Tables
-		fmt.Fprintf(w, "A large host has %d NAT rules, a block list of %d entries, and %d connections.\n\n", size.Rules, size.Blocked, size.Connections)
+		fmt.Fprintf(w, "A large host has %d NAT rules, a block list of %d entries, and %d connections. For the restart, HAProxy has as many idle clients besides.\n\n", size.Rules, size.Blocked, size.Connections)
 	}
 }
 
