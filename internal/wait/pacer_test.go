@@ -3,14 +3,15 @@ package wait
 import (
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 const loopTurn = 100 * time.Microsecond
 
 func TestPacedLoopsRestTogether(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		const window = 600 * time.Millisecond
 		var mu sync.Mutex
 		var loops sync.WaitGroup
@@ -34,7 +35,7 @@ func TestPacedLoopsRestTogether(t *testing.T) {
 }
 
 func TestShortLoopNeverRests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		began := time.Now()
 		for range 100 {
 			var pace Pacer
