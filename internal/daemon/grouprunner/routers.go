@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner/gates"
 	"github.com/raftvip/raftvip/internal/policy"
@@ -42,9 +43,14 @@ func (a *advice) servicesForVRRP() vrrp.Services {
 		Down:          down > 0,
 		New:           slices.ContainsFunc(own.Services, func(one api.Service) bool { return one.State == api.ServiceNew }),
 		BetterMember:  betterMember,
-		HasMasterHook: a.duties.of(a.file.Config(), s.Instances).MasterHook,
+		HasMasterHook: mayStartServices(a.file.Config(), a.duties.of(a.file.Config(), s.Instances)),
 		HooksBusy:     hooks.Running || hooks.Waiting,
 	}
+}
+
+// mayStartServices reports whether a takeover tells a hook, or the reader of a FIFO.
+func mayStartServices(file *config.Config, duties health.Duties) bool {
+	return duties.MasterHook || len(file.FIFOs) > 0
 }
 
 // routers returns the other members' VRRP states in hybrid instances, by name.
