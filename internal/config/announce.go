@@ -264,7 +264,7 @@ func (l *loader) checkLinkLocal(a Address, all []Announcer) {
 // checkDriver checks the command of exec as that of a script is checked.
 func (l *loader) checkDriver(h *Hook) {
 	if h.User != "" && !l.knownUser(h.User, h.Group) {
-		l.errorf(h.Pos, "%s: no user %s; a user and a group may follow the command", h.Keyword, shorten(joinWords(h.User, h.Group)))
+		l.errorf(h.Pos, "%s: no user %s; a user and a group, or UID GID, may follow the command", h.Keyword, shorten(joinWords(h.User, h.Group)))
 		return
 	}
 	c := command{

@@ -228,7 +228,7 @@ func (l *loader) knownUser(user, group string) bool {
 // affect ownership, so a missing hook must not prevent the node from starting.
 func (l *loader) checkHook(h *Hook) {
 	if h.User != "" && !l.knownUser(h.User, h.Group) {
-		l.warnf(h.Pos, "%s: no user %s; a user and a group may follow the command, and a command with arguments must be in double quotes as a whole",
+		l.warnf(h.Pos, "%s: no user %s; a user and a group, or UID GID, may follow the command, and a command with arguments must be in double quotes as a whole",
 			h.Keyword, shorten(strings.TrimSpace(h.User+" "+h.Group)))
 		return
 	}

@@ -154,7 +154,7 @@ func (l *loader) userAndGroup(n *syntax.Node) (user, group string) {
 		group = groupName(args[1].Text)
 		if l.opt.LookupGroup != nil && group != "" {
 			if _, err := l.opt.LookupGroup(group); err != nil {
-				l.absentf(n.Pos, func() []string { return l.needing("") }, "%s %s %s: no such group", n.Keyword(), shorten(user), shorten(group))
+				l.absentf(n.Pos, func() []string { return l.needing("") }, "%s %s %s: no such group; write a group from LDAP as its GID", n.Keyword(), shorten(user), shorten(group))
 			}
 		}
 	}

@@ -181,6 +181,7 @@ func (m *Migration) printPlan() {
 	if s.Alias {
 		fmt.Fprintf(m.Out, "Upgrading the package of %s will restart raftvip, and removing it will stop raftvip.\n", s.Unit)
 		fmt.Fprintf(m.Out, "Before you remove that package, in a root shell, run: rm %s && systemctl daemon-reload\n", m.override())
+		fmt.Fprintf(m.Out, "That ends the second name, so first copy the drop-ins of %s that you need to raftvip.service.d, and name raftvip in your scripts.\n", s.Unit)
 	} else {
 		fmt.Fprintf(m.Out, "Scripts that stop or reload %s to move an address must name raftvip instead.\n", s.Unit)
 	}
