@@ -32,16 +32,21 @@ type clientOrder struct {
 func requestDuring(from *netlab.Host, to netip.Addr, every time.Duration, f func() error) (got e2e.Requests, _ error) {
 	self, selfErr := os.Executable()
 	order, orderErr := json.Marshal(clientOrder{to, every})
-	stdin, stop, inErr := os.Pipe()
-	defer stop.Close()
-	results, stdout, outErr := os.Pipe()
-	defer results.Close()
-	var client *netlab.Proc
-	err := errors.Join(selfErr, orderErr, inErr, outErr)
-	if err == nil {
-		env := []string{envClient + "=" + string(order), "GOMAXPROCS=1"}
-		client, err = from.Start(netlab.Cmd{Name: "client", Args: []string{self}, Env: env, Stdin: stdin, Stdout: stdout})
+	if err := errors.Join(selfErr, orderErr); err != nil {
+		return got, err
 	}
+	stdin, stop, err := os.Pipe()
+	if err != nil {
+		return got, err
+	}
+	defer stop.Close()
+	results, stdout, err := os.Pipe()
+	if err != nil {
+		return got, errors.Join(err, stdin.Close())
+	}
+	defer results.Close()
+	env := []string{envClient + "=" + string(order), "GOMAXPROCS=1"}
+	client, err := from.Start(netlab.Cmd{Name: "client", Args: []string{self}, Env: env, Stdin: stdin, Stdout: stdout})
 	if err := errors.Join(err, stdin.Close(), stdout.Close()); err != nil {
 		return got, fmt.Errorf("start the client: %w", err)
 	}
