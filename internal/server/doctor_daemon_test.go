@@ -3,6 +3,7 @@ package server_test
 import (
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/doctor"
@@ -11,6 +12,13 @@ import (
 
 func TestDoctorRunsOnAllNodesAtOnce(t *testing.T) {
 	withThree(t, func(t *testing.T, w *dt.World, _, _, _ *dt.Machine) {
+		// With a delay, each doctor gets its own node first, and the others refuse it.
+		for _, m := range w.Machines {
+			out, _ := m.Directions()
+			for _, d := range out {
+				w.Net.Delay(d, time.Millisecond)
+			}
+		}
 		var all sync.WaitGroup
 		for _, m := range w.Machines {
 			all.Go(func() {
@@ -22,5 +30,11 @@ func TestDoctorRunsOnAllNodesAtOnce(t *testing.T) {
 			})
 		}
 		all.Wait()
+		// A refused doctor that keeps its other members can starve all doctors.
+		for _, m := range w.Machines {
+			if got := m.Probes.Load(); got != 3 {
+				t.Errorf("%s ran %d whole probes, want one for each of 3 doctors", m, got)
+			}
+		}
 	})
 }

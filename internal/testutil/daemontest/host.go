@@ -144,8 +144,12 @@ func (i inspector) Gather(ctx context.Context, s doctor.Subject) (doctor.Facts, 
 }
 
 // Probe sends nothing: the simulated network carries neither multicast nor VRRP.
-func (inspector) Probe(ctx context.Context, _ doctor.Subject, _ doctor.Plan) (doctor.Probed, error) {
-	return doctor.Probed{}, wait.Sleep(ctx, doctor.ProbeLasts)
+func (i inspector) Probe(ctx context.Context, _ doctor.Subject, _ doctor.Plan) (doctor.Probed, error) {
+	if err := wait.Sleep(ctx, doctor.ProbeLasts); err != nil {
+		return doctor.Probed{}, err
+	}
+	i.Probes.Add(1)
+	return doctor.Probed{}, nil
 }
 
 func (inspector) LocalRoute(netip.Addr) (string, bool) { return "", false }

@@ -48,6 +48,8 @@ type Machine struct {
 	Units Units
 	// NoDefaultRoute and ForwardsPorts are what the daemon finds in its routes and NAT rules. They affect no packet.
 	NoDefaultRoute, ForwardsPorts atomic.Bool
+	// Probes counts the network probes of doctor that ran to their end.
+	Probes atomic.Int64
 	// Tunnels names the interfaces that are no network cards.
 	Tunnels []string
 	// BehindNAT means that Link has another address than IP.
