@@ -33,10 +33,12 @@ func nextSteps(j *judge) {
 // silentVoterFix covers an owner that has lost a node together with its clients, and keeps its majority over another card.
 func (j *judge) silentVoterFix(silent api.Node) string {
 	leaderOwns := slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Owner == j.Cluster.Leader })
-	if silent.Role == "witness" || j.Cluster.Voters < 3 || !leaderOwns {
+	couldOwn := silent.Role != "witness" && !silent.Drained
+	if !couldOwn || j.Cluster.Voters < 3 || !leaderOwns {
 		return ""
 	}
-	return fmt.Sprintf("start %s, or repair the link to it; if its daemon runs and clients get no answer, run on %s: systemctl stop raftvip", silent.Name, j.Cluster.Leader)
+	return fmt.Sprintf("start %s, or repair the link to it; if its daemon runs and reaches another voter, but clients get no answer, "+
+		"run on %s: systemctl stop raftvip; start it again if no node takes over", silent.Name, j.Cluster.Leader)
 }
 
 func admittedFix(n api.Node) string {

@@ -1,0 +1,32 @@
+package verdict
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+// A stop of the owner ends all service, unless the silent node can be elected and can own.
+func TestHintStopsTheOwnerOnlyForASuccessor(t *testing.T) {
+	hint := func(drained bool) string {
+		st := healthy()
+		st.Nodes[1].Alive, st.Nodes[1].Drained = false, drained
+		Judge(&st, time.Now(), nil)
+		at := slices.IndexFunc(st.Problems, func(p api.Problem) bool { return p.Code == voterSilent.code })
+		if at < 0 {
+			t.Fatalf("the problems are %s", codesOf(st))
+		}
+		return st.Problems[at].Fix
+	}
+	for _, want := range []string{"reaches another voter", "run on lb1: systemctl stop raftvip", "start it again"} {
+		if got := hint(false); !strings.Contains(got, want) {
+			t.Errorf("%q lacks %q", got, want)
+		}
+	}
+	if got := hint(true); strings.Contains(got, "stop") {
+		t.Errorf("beside a drained node: %s", got)
+	}
+}
