@@ -13,10 +13,10 @@ import (
 func TestHintOfAJoinOnAnotherLAN(t *testing.T) {
 	founder := []state.NodeRecord{{Name: "lb1", Address: "10.0.2.15:7355"}}
 	for own, want := range map[string]string{
-		"10.0.2.16": `write "advertise 10.0.2.16" in its raft block`,
-		"10.0.2.15": `in the raft block of lb1, write "advertise" and its address on the LAN of 192.168.56.12`, // as under Vagrant
+		"10.0.2.16": `write "advertise 10.0.2.16:7400" in its raft block`,
+		"10.0.2.15": `in the raft block of lb1, write "advertise" and its ADDRESS:PORT on the LAN of 192.168.56.12`, // as under Vagrant
 	} {
-		w, _ := otherLANWarning(store.Identity{Name: "lb2", Chosen: "192.168.56.12:7355"}, founder, []advertise.OtherLAN{{Own: netip.MustParseAddr(own)}})
+		w, _ := otherLANWarning(store.Identity{Name: "lb2", Chosen: "192.168.56.12:7400"}, founder, []advertise.OtherLAN{{Own: netip.MustParseAddr(own)}})
 		if !strings.Contains(w.Hint, want) {
 			t.Errorf("with the address %s: %+v", own, w)
 		}

@@ -34,7 +34,7 @@ func (d *Daemon) surveyCards(ctx context.Context) cards.Report {
 
 // ownCardFindings is for a command that has just changed the voters. The other nodes have not reported since.
 func (d *Daemon) ownCardFindings(ctx context.Context) []cards.Finding {
-	return cards.Describe(cards.NodeRisks{Name: d.node.Self().Name, Risks: d.surveyCards(ctx).Risks})
+	return cards.Describe(cards.NodeRisks{Name: d.node.Self().Name, Address: d.node.Advertise(), Risks: d.surveyCards(ctx).Risks})
 }
 
 func (d *Daemon) joinWarnings(ctx context.Context) (all []cluster.JoinWarning) {

@@ -12,7 +12,7 @@ func cardFindings(s *state.State, reports map[string]health.Seen) []cards.Findin
 	var nodes []cards.NodeRisks
 	for _, n := range s.SortedNodes() {
 		if h := reports[n.ID]; alive(h) {
-			nodes = append(nodes, cards.NodeRisks{Name: n.Name, Risks: h.Path.Cards.Risks})
+			nodes = append(nodes, cards.NodeRisks{Name: n.Name, Address: n.Address, Risks: h.Path.Cards.Risks})
 		}
 	}
 	return cards.Describe(nodes...)

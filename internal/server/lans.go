@@ -8,6 +8,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/health"
 )
@@ -61,11 +62,12 @@ func adviseLAN(a, b state.NodeRecord, ofA, ofB advertise.OtherLAN, reports map[s
 		lan, aMoves, bMoves = "the clients' LAN", ofA.Clients, ofB.Clients
 	}
 	if aMoves == bMoves {
-		return b.Name, fmt.Sprintf(`choose one LAN, that of a witness or register, or else that of the clients: write either "advertise %s" in the raft block of %s, `+
-			`or "advertise %s" in that of %s, and reload that node; %s`, ofA.Own, a.Name, ofB.Own, b.Name, listen)
+		return b.Name, fmt.Sprintf(`choose one LAN, that of a witness or register, or else that of the clients: write either %q in the raft block of %s, `+
+			`or %q in that of %s, and reload that node; %s`, config.AdvertiseLine(a.Address, ofA.Own), a.Name, config.AdvertiseLine(b.Address, ofB.Own), b.Name, listen)
 	}
 	if aMoves {
 		b, ofB = a, ofA
 	}
-	return b.Name, fmt.Sprintf(`use %s: allow raftvip's port on it, write "advertise %s" in the raft block of %s, and reload that node; %s`, lan, ofB.Own, b.Name, listen)
+	return b.Name, fmt.Sprintf(`use %s: allow raftvip's port on it, write %q in the raft block of %s, and reload that node; %s`,
+		lan, config.AdvertiseLine(b.Address, ofB.Own), b.Name, listen)
 }

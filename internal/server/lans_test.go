@@ -43,6 +43,7 @@ func TestDifferentLANs(t *testing.T) {
 			[]node{besideWitness(lb1, "10.98.0.11"), besideWitness(lb2, "10.98.0.12"), {"witness", "10.98.0.13", has()}},
 			api.Warning, `third vote: allow raftvip's port on it, write "advertise 10.98.0.11" in the raft block of lb1,`,
 		},
+		"another port": {[]node{lb1, {"lb2", "10.98.0.12:7400", lb2.report}}, degraded, `write "advertise 192.0.2.12:7400" in`},
 		"a peer of 0.7.0": {
 			[]node{lb1, {"lb2", "10.98.0.12", clientpath.Report{Unadvertised: netip.MustParseAddr("192.0.2.12")}}},
 			degraded, `either "advertise 10.98.0.11" in the raft block of lb1, or "advertise 192.0.2.12" in that of lb2`,

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 )
 
@@ -13,8 +14,10 @@ const manual = " (docs/cards.md)"
 
 // A NodeRisks is the risks that a node has reported.
 type NodeRisks struct {
-	Name  string
-	Risks []Risk
+	Name string
+	// Address is the HOST:PORT that the node advertises now.
+	Address string
+	Risks   []Risk
 }
 
 // A Finding is a risk of one or more nodes, in words.
@@ -46,7 +49,7 @@ func Describe(nodes ...NodeRisks) (found []Finding) {
 			}
 			all[at].nodes = append(all[at].nodes, n.Name)
 			if own.IsValid() {
-				all[at].addresses = append(all[at].addresses, fmt.Sprintf(`"advertise %s" on %s`, own.WithZone(""), n.Name))
+				all[at].addresses = append(all[at].addresses, fmt.Sprintf("%q on %s", config.AdvertiseLine(n.Address, own), n.Name))
 			}
 		}
 	}

@@ -79,12 +79,12 @@ func TestHeartbeatsFollowTheThirdVoteOnlyWithAGateway(t *testing.T) {
 
 func TestNodesShareAFinding(t *testing.T) {
 	risk := func(own netip.Addr) []Risk { return []Risk{{SplitVotes, "eth0", "eth1", "tie", own}, {Kind: "newer"}} }
-	found := Describe(NodeRisks{"lb1", risk(back.Own)}, NodeRisks{"lb2", risk(back.Own.Next())})
+	found := Describe(NodeRisks{"lb1", "lb1:7355", risk(back.Own)}, NodeRisks{"lb2", "lb2:7400", risk(back.Own.Next())})
 	if len(found) != 1 || !strings.Contains(found[0].Text, "eth0 on lb1 or lb2") ||
-		!strings.Contains(found[0].Fix, `"advertise 10.0.1.11" on lb1, "advertise 10.0.1.12" on lb2`) {
+		!strings.Contains(found[0].Fix, `"advertise 10.0.1.11" on lb1, "advertise 10.0.1.12:7400" on lb2`) {
 		t.Errorf("got %+v", found)
 	}
-	found = Describe(NodeRisks{"lb1", risk(back.Own)}, NodeRisks{"lb2", risk(netip.Addr{})})
+	found = Describe(NodeRisks{"lb1", "lb1:7355", risk(back.Own)}, NodeRisks{"lb2", "lb2:7355", risk(netip.Addr{})})
 	if strings.Contains(found[0].Fix, "advertise") {
 		t.Errorf("the hint moves only one node: %s", found[0].Fix)
 	}
