@@ -138,6 +138,14 @@ var differences = []difference{{
 		return stays && c.has(theOwner, stops...) && c.hasUnseenFault(theOwner)
 	},
 	costs: backendLostFor,
+}, {
+	name: "a check that fails while the peer's daemon restarts runs again before the move",
+	applies: func(c comparison) bool {
+		failsMeanwhile := c.has(theOwner, restartDaemon) && c.has(theStandby, loseBackend)
+		// Both releases wait. Chance decides at which site the new owner notices so short an absence.
+		return c.beside == byPrevious && c.server.checks && failsMeanwhile
+	},
+	costs: 3 * time.Second,
 }}
 
 // earlyStandby is the only excuse for a promotion at a restart of both daemons. docs/failover.md states that limit.
@@ -234,6 +242,7 @@ func TestEachDifferenceExcusesOnlyItsCost(t *testing.T) {
 		{episode: episode{owner(reboot), {loseBackend, theStandby, 0}}, beside: byKeepalived},
 		{episode: episode{owner(testFailover)}, server: dayServer{inCloud: true}},
 		{episode: episode{owner(stopDaemon), owner(loseBackend)}, loss: loss{client: "keep-alive"}},
+		{episode: episode{owner(restartDaemon), {loseBackend, theStandby, 0}}, server: dayServer{checks: true}, beside: byPrevious},
 	}
 	j := dayJudge{applied: make(map[string]int)}
 	for _, d := range differences {
