@@ -50,12 +50,12 @@ func TestOrdinaryDayInShort(t *testing.T) {
 // runDay fails where a kind of client is worse off under this build than under another manager, by more than a margin.
 func runDay(t *testing.T, server dayServer, margin time.Duration, episodes []episode) {
 	netlab.Require(t, netlab.Deploy)
-	binary(t)
-	t.Parallel()
 	managers := []manager{byRaftvip, byKeepalived, byPrevious}
 	if server.inCloud { // previousRelease builds no cloud driver
 		managers = managers[:2]
 	}
+	buildFor(t, managers...)
+	t.Parallel()
 	days := make([][]experience, len(managers))
 	earlyStandbys := make([]int, len(managers))
 	var sites sync.WaitGroup
@@ -176,14 +176,15 @@ func (d *day) live(e episode) experience {
 	time.Sleep(time.Second)
 
 	seen := experience{losses: finish(), stall: control.Max()}
-	if err := d.judgeTruth(truth); err != nil {
-		d.t.Errorf("%v: %v", e, err)
-	}
+	untrue := d.judgeTruth(truth)
 	for _, m := range d.pair {
 		if journal := get[string](d.t)(m.Journal(d.ctx, "raftvip")); d.manager == byRaftvip && strings.Contains(journal, "Failed with result") {
 			d.t.Fatalf("%v: the daemon of %s has failed", e, m.Name)
 		}
 		seen.journals += d.run(m, fmt.Sprintf("journalctl --no-pager -o short-precise -n 80 --since @%d -u 'raftvip*' -u %s", began.Unix(), d.server.service))
+	}
+	if untrue != nil {
+		d.t.Errorf("%v: %v\n%s", e, untrue, seen.journals)
 	}
 	return seen
 }

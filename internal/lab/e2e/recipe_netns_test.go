@@ -81,15 +81,23 @@ type site struct {
 	status        statusPoller
 }
 
+// buildFor builds the programs of some managers. Call it before t.Parallel, because a compiler stalls the sites that run.
+func buildFor(t *testing.T, managers ...manager) {
+	binary(t)
+	if slices.Contains(managers, byPrevious) {
+		get[string](t)(previousRelease())
+	}
+}
+
 // runRecipe takes a recipe through the events, and demands that raftvip loses nothing that keepalived keeps.
 func runRecipe(t *testing.T, r recipe) {
 	netlab.Require(t, netlab.Deploy)
-	binary(t)
-	t.Parallel()
 	pattern, managers := r.short, []manager{byRaftvip}
 	if all := os.Getenv(envRecipeEvents); all != "" {
 		pattern, managers = all, []manager{byKeepalived, byRaftvip, byPrevious}
 	}
+	buildFor(t, managers...)
+	t.Parallel()
 	events, wanted := recipeEvents(), get[*regexp.Regexp](t)(regexp.Compile(pattern))
 	if r.events != nil {
 		events = r.events(events)

@@ -38,7 +38,7 @@ func TestSiteFailsOverAfterAChore(t *testing.T) {
 // runWeek runs the cases at one site for each manager, and judges those of this build.
 func runWeek(t *testing.T, kind *siteKind, cases []siteCase, tally *siteTally, controls ...manager) {
 	netlab.Require(t, netlab.Deploy)
-	binary(t)
+	buildFor(t, controls...)
 	stallsOtherLabs := kind.hasLargeTables // while a machine loads them
 	if !stallsOtherLabs {
 		t.Parallel()
