@@ -128,6 +128,24 @@ func TestSampleOfSequences(t *testing.T) {
 	}
 }
 
+// A deaf owner keeps the address while it believes that both nodes miss the gateway. The outages end at
+// several phases of the poll.
+func TestGatewayOutageDoesNotReachIntoTheNextSequence(t *testing.T) {
+	deaf := parse(t, "one LAN: n1 receives nothing")
+	gateway := parse(t, "one LAN: the gateway fails").steps[0].event
+	inWorld(t, deaf.layout, func(w *world) {
+		for _, outage := range []time.Duration{2600 * time.Millisecond, 2900 * time.Millisecond, 3300 * time.Millisecond} {
+			w.apply(gateway, false)
+			w.wait(outage)
+			w.apply(gateway, false)
+			if finding := w.play(deaf, nil); finding != nil {
+				t.Errorf("after an outage of %v: %v", outage, finding)
+				return
+			}
+		}
+	})
+}
+
 func TestSequencesAreReadAsTheyArePrinted(t *testing.T) {
 	for number := range perLayout * len(layouts) {
 		s := Longer(number)

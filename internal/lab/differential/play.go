@@ -14,6 +14,7 @@ import (
 // play applies a sequence, ends its faults in the order in which they began, and waits for a healthy
 // pair. The world can be used again if it returns nil.
 func (w *world) play(s Sequence, seen func(Outcome)) *Finding {
+	w.awaitGatewayPoll()
 	w.locked(func() { w.judge.begin(s) })
 	for i, step := range s.steps {
 		if i > 0 {
@@ -38,6 +39,19 @@ func (w *world) play(s Sequence, seen func(Outcome)) *Finding {
 	}
 	w.daemons.ForgetOverlaps()
 	return w.finding()
+}
+
+// gatewayPoll is how often the nodes ask a gateway that they miss.
+const gatewayPoll = time.Second
+
+// awaitGatewayPoll lets the nodes notice a gateway that has just returned. Its outage would otherwise be a second
+// fault in the next sequence. awaitHealth does not cover that, because a missed poll raises no alarm.
+func (w *world) awaitGatewayPoll() {
+	var sinceReturn time.Duration
+	w.locked(func() { sinceReturn = time.Since(w.judge.gatewayOff.until) })
+	if sinceReturn < gatewayPoll {
+		w.wait(gatewayPoll - sinceReturn)
+	}
 }
 
 // noticedWithin is how soon status must show a port that has stopped forwarding.
