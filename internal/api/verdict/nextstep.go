@@ -33,7 +33,7 @@ func nextSteps(j *judge) {
 // silentVoterFix covers an owner that has lost a node together with its clients, and keeps its majority over another card.
 func (j *judge) silentVoterFix(silent api.Node) string {
 	leaderOwns := slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Owner == j.Cluster.Leader })
-	couldOwn := silent.Role != "witness" && !silent.Drained
+	couldOwn := silent.Role != "witness" && !silent.Drained && len(silent.DrainedIn) == 0
 	if !couldOwn || j.Cluster.Voters < 3 || !leaderOwns {
 		return ""
 	}

@@ -11,9 +11,9 @@ import (
 
 // A stop of the owner ends all service, unless the silent node can be elected and can own.
 func TestHintStopsTheOwnerOnlyForASuccessor(t *testing.T) {
-	hint := func(drained bool) string {
+	hint := func(drained bool, drainedIn ...string) string {
 		st := healthy()
-		st.Nodes[1].Alive, st.Nodes[1].Drained = false, drained
+		st.Nodes[1].Alive, st.Nodes[1].Drained, st.Nodes[1].DrainedIn = false, drained, drainedIn
 		Judge(&st, time.Now(), nil)
 		at := slices.IndexFunc(st.Problems, func(p api.Problem) bool { return p.Code == voterSilent.code })
 		if at < 0 {
@@ -28,5 +28,8 @@ func TestHintStopsTheOwnerOnlyForASuccessor(t *testing.T) {
 	}
 	if got := hint(true); strings.Contains(got, "stop") {
 		t.Errorf("beside a drained node: %s", got)
+	}
+	if got := hint(false, healthy().Groups[0].Name); strings.Contains(got, "stop") {
+		t.Errorf("beside a node that is drained in one group: %s", got)
 	}
 }
