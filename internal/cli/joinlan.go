@@ -57,12 +57,13 @@ func otherLANWarning(id store.Identity, others []state.NodeRecord, lans []advert
 	// Under Vagrant, each machine has the same address behind a NAT of its own.
 	if theirs, _ := state.AddressIP(member.Address); theirs == own {
 		w.Text = fmt.Sprintf("%s advertises %s, which is an address of this machine too, so this node cannot reach it there", member.Name, own)
-		w.Hint = fmt.Sprintf(`in the raft block of %s, write "advertise" and its ADDRESS:PORT on the LAN of %s; then run there: raftvip reload`, member.Name, id.Chosen)
+		w.Hint = fmt.Sprintf(`in the raft block of %s, write "advertise" and its ADDRESS:PORT on the LAN of %s, and reload that node; %s`,
+			member.Name, id.Chosen, config.ListenAdvice)
 		return w, true
 	}
 	w.Text = fmt.Sprintf("%s (%s) and %s (%s) advertise addresses on different LANs, so a failover may fail while either LAN is down",
 		member.Name, member.Address, id.Name, id.Chosen)
 	w.Hint = fmt.Sprintf(`let all nodes advertise on one LAN (docs/cards.md); to move this node, allow raftvip's port `+
-		`at %s, write %q in its raft block, and reload it`, own, config.AdvertiseLine(id.Chosen, own))
+		`at %s, write %q in its raft block, and reload it; %s`, own, config.AdvertiseLine(id.Chosen, own), config.ListenAdvice)
 	return w, true
 }

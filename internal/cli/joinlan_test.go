@@ -17,7 +17,7 @@ func TestHintOfAJoinOnAnotherLAN(t *testing.T) {
 		"10.0.2.15": `in the raft block of lb1, write "advertise" and its ADDRESS:PORT on the LAN of 192.168.56.12`, // as under Vagrant
 	} {
 		w, _ := otherLANWarning(store.Identity{Name: "lb2", Chosen: "192.168.56.12:7400"}, founder, []advertise.OtherLAN{{Own: netip.MustParseAddr(own)}})
-		if !strings.Contains(w.Hint, want) {
+		if !strings.Contains(w.Hint, want) || !strings.Contains(w.Hint, `change "listen" too`) {
 			t.Errorf("with the address %s: %+v", own, w)
 		}
 	}
