@@ -73,6 +73,8 @@ type Service struct {
 	Checking bool `json:"checking,omitempty"`
 	// Presumed is set while Checking, if nothing shows yet that the service runs. Only the node itself knows it.
 	Presumed bool `json:"-"`
+	// Starting is set while systemd starts a service that is down, whatever its Cause. Only the node itself knows it.
+	Starting bool `json:"-"`
 	// Cause is why the service is down, or why a new one was: "crashed", "hung", "restarted", "stopped", "shutdown",
 	// "starting", "absent" or, for a URL, "failed". Detail says how a URL has failed.
 	Cause  ServiceCause `json:"cause,omitempty"`

@@ -28,6 +28,14 @@ type VirtualRouter struct {
 	Preempting bool `json:"-"`
 	// LastMasterLost is set if this node took over because LastMaster fell silent or resigned.
 	LastMasterLost bool `json:"-"`
+	// LastMasterBest is the highest priority that LastMaster had in its last period as master.
+	LastMasterBest int `json:"-"`
+	// Demoted is set while a service of this node lets a healthy peer preempt. StaysBackup is set if
+	// that lasts until the daemon restarts.
+	Demoted     bool `json:"-"`
+	StaysBackup bool `json:"-"`
+	// HasMasterHook is set if a takeover runs a hook, which may start the services.
+	HasMasterHook bool `json:"-"`
 	// Deaf is set while a hybrid instance cannot receive advertisements, so Master says nothing.
 	Deaf bool `json:"-"`
 	// Losses counts how often the instance stopped being master on this node. Claims counts how

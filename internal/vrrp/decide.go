@@ -24,8 +24,8 @@ type hybridInputs struct {
 	// master: this node's virtual router is master. other describes the master that it yields to.
 	master bool
 	other  string
-	// demoted: it has the lowest priority because of a service.
-	demoted bool
+	// demoted: it has a lowered priority because of a service. staysBackup: that outlasts the failure.
+	demoted, staysBackup bool
 }
 
 // A hybridDecision is what to do about one hybrid instance.
@@ -55,8 +55,10 @@ func decideHybrid(in hybridInputs) hybridDecision {
 		return hybridDecision{why: fmt.Sprintf("Raft owner, waiting until instance %s of the same vrrp_sync_group can be VRRP master too", in.waitsFor)}
 	case in.demoted && in.master:
 		return hybridDecision{entitled: true, up: true, why: "Raft owner and VRRP master until a peer preempts, because a service is down"}
+	case in.staysBackup:
+		return hybridDecision{entitled: true, why: "Raft owner, not preempting a healthy peer, which may have newer data since a service failed here"}
 	case in.demoted:
-		return hybridDecision{entitled: true, why: "Raft owner, not preempting while a service is down or has only just started"}
+		return hybridDecision{entitled: true, why: "Raft owner, not preempting a healthy peer while a service is down or has only just started"}
 	case !in.master && in.other != "":
 		return hybridDecision{entitled: true, why: "Raft owner, ready to take over from VRRP master " + in.other}
 	case !in.master:

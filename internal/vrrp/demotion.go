@@ -24,6 +24,8 @@ const (
 type Services struct {
 	// Down means that one of them is down, and New that one has only just started.
 	Down, New bool
+	// MayBeStarting means that each one that is down is the check, or a unit that systemd is starting.
+	MayBeStarting bool
 	// BetterMember means that another member could own the group, and has fewer of them down.
 	BetterMember bool
 	// HasMasterHook means that a takeover runs a command, which may start them.
@@ -35,72 +37,98 @@ type Services struct {
 // demotionInputs are the inputs of the decision for one instance.
 type demotionInputs struct {
 	Services
+	weighted weightedChecks
 	// master means that this node is the VRRP master, and memberIsMaster that another member is.
 	master, memberIsMaster bool
 	// tolerated is how long a master can advertise a low priority before a peer may preempt it.
 	tolerated time.Duration
 	// peer is the last advertisement if it came from outside the cluster, or zero.
 	peer vrrpnet.Speaker
+	// peerLost means that its sender has resigned or fallen silent since.
+	peerLost bool
 }
 
 // A demotion says whether an instance has a lowered priority.
 type demotion struct {
-	active             bool
+	active bool
+	// staysBackup means that the demotion outlasts the failure, because the hooks may have given the peer newer data.
+	staysBackup        bool
 	wasMaster, wasDown bool
 	downSince          time.Duration
-	// startsBy is the time by which the hooks should have started the service.
+	// startsBy is the time by which the hooks should have begun to start the service.
 	startsBy time.Duration
-	// peer is the last peer heard since the service went down, and peerBest its highest priority in that time.
-	peer     vrrpnet.Speaker
-	peerBest uint8
+	// starting means that the service has neither worked nor failed since then.
+	starting bool
+	// peerBest is the last peer's advertisement with the highest priority since the service went down, or zero.
+	peerBest vrrpnet.Speaker
 }
 
-// priority returns what to advertise instead of own. A peer that has lowered its priority fails a check too. It
-// must recover before it preempts, because the service here may need the addresses, or more time to start.
+// priority returns what to advertise instead of own. It loses to a healthy peer, and beats one that has lowered its priority.
 func (d demotion) priority(own uint8) uint8 {
-	switch {
-	case !d.active:
+	if !d.active {
 		return own
-	case d.peer.Priority < d.peerBest:
-		return min(own, d.peer.Priority+1, d.peerBest-1)
 	}
-	return lowestPriority
-}
-
-func (d demotion) notePeer(in demotionInputs) demotion {
-	switch {
-	case !in.Down && !in.New: // the operator may have lowered the peer's priority for good
-		d.peer, d.peerBest = vrrpnet.Speaker{}, 0
-	case !in.Down || in.peer.HeardAt <= d.downSince: // not heard during this failure
-	case in.peer.Addr != d.peer.Addr:
-		d.peer, d.peerBest = in.peer, in.peer.Priority
-	default:
-		d.peer, d.peerBest = in.peer, max(d.peerBest, in.peer.Priority)
-	}
-	return d
+	return min(own, max(d.peerBest.Priority, lowestPriority+1)-1)
 }
 
 func (d demotion) step(now time.Duration, in demotionInputs) demotion {
 	if in.Down && !d.wasDown {
 		d.downSince = now
 	}
-	if tookOver := in.master && !d.wasMaster; in.HasMasterHook && (tookOver || in.HooksBusy) {
+	d = d.noteStart(now, in)
+	lostToPeer := d.active && d.wasMaster || d.staysBackup
+	d.staysBackup = lostToPeer && in.HasMasterHook && !in.master && !in.memberIsMaster
+	d.active = d.staysBackup || d.serviceCounts(now, in)
+	d.wasMaster, d.wasDown = in.master, in.Down
+	return d.notePeer(in)
+}
+
+// noteStart follows a service that the hooks may be starting.
+func (d demotion) noteStart(now time.Duration, in demotionInputs) demotion {
+	tookOver := in.master && !d.wasMaster
+	if in.HasMasterHook && tookOver {
+		d.starting = !d.active // a service that has failed here before must not keep out a peer that recovers
+	}
+	if in.HasMasterHook && (tookOver || in.HooksBusy) {
 		d.startsBy = now + remedyWithin
 	}
-	d.wasMaster, d.wasDown = in.master, in.Down
+	if now >= d.startsBy {
+		d.starting = d.starting && in.Down && in.MayBeStarting
+	}
+	return d
+}
+
+// serviceCounts reports whether the state of the service lowers the priority.
+func (d demotion) serviceCounts(now time.Duration, in demotionInputs) bool {
 	switch {
 	case in.memberIsMaster: // the peers must not notice a hand-over
-		d.active = false
-	case in.master && in.BetterMember:
-		d.active = in.Down && now >= max(d.startsBy, d.downSince+remedyWithin)
+		return false
+	case in.weighted.failing: // the peers run the same checks, and may be worse off
+		return false
 	case in.master:
-		d.active = in.Down && now >= max(d.startsBy, d.downSince+restartWithin-in.tolerated)
-	case d.active: // otherwise a crash loop, or a hook that starts nothing, would move the addresses back and forth
-		d.active = in.Down || in.New
-	default: // a service that notify_master starts is always down on a backup
-		d.active = in.Down && !in.HasMasterHook
+		wait := restartWithin - in.tolerated
+		if in.BetterMember {
+			wait = remedyWithin
+		}
+		return in.Down && !d.starting && now >= max(d.startsBy, d.downSince+max(wait, in.weighted.notice))
+	case d.active: // otherwise a crash loop would move the addresses back and forth
+		return in.Down || in.New
 	}
-	return d.notePeer(in)
+	return in.Down && !in.HasMasterHook // a service that notify_master starts is always down on a backup
+}
+
+func (d demotion) notePeer(in demotionInputs) demotion {
+	recovered := !in.Down && !in.New && !d.active
+	switch {
+	case recovered: // the operator may have lowered the peer's priority for good
+		d.peerBest = vrrpnet.Speaker{}
+	case in.peerLost: // a further peer may have a lower priority
+		d.peerBest = vrrpnet.Speaker{}
+	case in.peer.HeardAt <= d.downSince: // the peer was not heard during this failure
+	case in.peer.Addr != d.peerBest.Addr, in.peer.Priority > d.peerBest.Priority:
+		d.peerBest = in.peer
+	}
+	return d
 }
 
 // mayDemote is false for the address owner, which may ignore other masters, and while migrate takes over from keepalived.
@@ -109,10 +137,17 @@ func mayDemote(c *config.Config, in *config.Instance) bool {
 	return in.Priority != vrrpcompat.PriorityOwner && !takesOver
 }
 
-func (p *virtualRouter) demotionInputs(s Services, own vrrpcompat.MachineConfig) demotionInputs {
+// staysBackup reports whether only the demotion keeps the instance from preempting a healthy peer, until the daemon restarts.
+func (p *virtualRouter) staysBackup() bool {
+	return p.demotion.staysBackup && p.lowered && !p.settings.machine.NoPreempt
+}
+
+func (p *virtualRouter) demotionInputs(s Services, weighted weightedChecks, own vrrpcompat.MachineConfig) demotionInputs {
+	in := demotionInputs{Services: s, weighted: weighted, master: p.tenure.held, peerLost: p.peer.lost}
 	// The last advertisement with the full priority may be one interval old.
-	in := demotionInputs{Services: s, master: p.tenure.held, tolerated: time.Duration(own.DownTimerAdverts-1) * own.Interval}
-	if p.speaker != nil && (s.Down || s.New) {
+	in.tolerated = time.Duration(own.DownTimerAdverts-1) * own.Interval
+	mayBeDemoted := s.Down || s.New || p.demotion.active
+	if p.speaker != nil && mayBeDemoted {
 		st := p.speaker.Status()
 		in.memberIsMaster = st.Other != nil && slices.Contains(p.clusterPeers, st.Other.Addr)
 		if !slices.Contains(p.clusterPeers, st.LastHeard.Addr) {

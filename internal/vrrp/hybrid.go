@@ -129,7 +129,9 @@ type virtualRouter struct {
 	// tenure counts this node's periods as master. A router that continues one begins no new period.
 	tenure   tenure
 	demotion demotion
-	peer     peerWatch
+	// lowered: the demotion has changed the priority. mayStartServices: a takeover runs a hook.
+	lowered, mayStartServices bool
+	peer                      peerWatch
 	// contends: nothing on this node keeps the instance from preempting.
 	contends bool
 }
@@ -280,12 +282,14 @@ func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config
 		return
 	}
 	p.silentUntil, p.lowerPrio = h.began+file.VRRP.StartupDelay, file.VRRP.LowerPrio
-	settings, priority := settingsOf(file), effective(h.report(), file)
+	settings, report := settingsOf(file), h.report()
 	if !mayDemote(c, file) {
 		services = Services{}
 	}
-	p.demotion = p.demotion.step(h.now(), p.demotionInputs(services, settings.machine))
-	priority = p.demotion.priority(priority)
+	p.demotion = p.demotion.step(h.now(), p.demotionInputs(services, weightedChecksOf(c, report, in.Name), settings.machine))
+	own := effective(report, file)
+	priority := p.demotion.priority(own)
+	p.lowered, p.mayStartServices = priority < own, services.HasMasterHook
 	if p.speaker != nil && (reflect.DeepEqual(p.settings, settings) || h.reconfigure(p, settings)) {
 		h.adjust(p, addrs, priority)
 		return
@@ -431,7 +435,7 @@ func (h *Hybrid) Decide(own, successor bool, out []string) {
 			continue
 		}
 		in := hybridInputs{own: own, successor: successor, speaks: p.speaks, fault: p.fault, started: h.now() >= p.silentUntil, waitsFor: waiting[p.name]}
-		in.demoted = p.demotion.active
+		in.demoted, in.staysBackup = p.demotion.active, p.staysBackup()
 		if in.fault == "" && slices.Contains(out, p.name) {
 			in.fault = "the instance has a fault on this node, which owns the other instances"
 		}

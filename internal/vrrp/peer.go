@@ -16,13 +16,18 @@ type peerWatch struct {
 	heard vrrpnet.Speaker
 	// lost means that this node became master because that router fell silent or resigned.
 	lost bool
+	// best is that router's highest priority since this node was last master.
+	best uint8
 	// masterAt is when this node was last seen as master.
 	masterAt time.Duration
 }
 
 func (w peerWatch) step(now time.Duration, st vrrpnet.Status, own vrrpcompat.MachineConfig) peerWatch {
 	if st.LastHeard.HeardAt > w.heard.HeardAt {
-		w.heard, w.lost = st.LastHeard, false
+		if sameMastership := st.LastHeard.Addr == w.heard.Addr && w.heard.HeardAt > w.masterAt; !sameMastership {
+			w.best = 0
+		}
+		w.heard, w.lost, w.best = st.LastHeard, false, max(w.best, st.LastHeard.Priority)
 	}
 	if st.State != vrrpcompat.Master {
 		return w

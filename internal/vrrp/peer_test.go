@@ -40,3 +40,21 @@ func TestTakeoverShowsWhetherThePeerRuns(t *testing.T) {
 		}
 	}
 }
+
+func TestPeersBestPriorityCountsOnlyForOneMastership(t *testing.T) {
+	var w peerWatch
+	for i, tt := range []struct {
+		state       vrrpcompat.State
+		heard, want uint8
+	}{{vrrpcompat.Backup, 200, 200}, {vrrpcompat.Backup, 140, 200}, {vrrpcompat.Master, 0, 200}, {vrrpcompat.Backup, 160, 160}} {
+		now := time.Duration(i+1) * time.Second
+		st := vrrpnet.Status{State: tt.state}
+		if tt.heard > 0 {
+			st.LastHeard = vrrpnet.Speaker{Addr: netip.MustParseAddr("192.0.2.2"), Priority: tt.heard, HeardAt: now}
+		}
+		w = w.step(now, st, vrrpcompat.MachineConfig{})
+		if w.best != tt.want {
+			t.Errorf("after step %d the best priority is %d, want %d", i, w.best, tt.want)
+		}
+	}
+}

@@ -42,9 +42,11 @@ func (p *virtualRouter) status(names map[netip.Addr]string) api.VirtualRouter {
 		peer := p.peer.step(boottime.Now(), st, p.settings.machine) // an advertisement does not always wake the owner's loop
 		if o := peer.heard; o.Addr.IsValid() && names[o.Addr] == "" {
 			v.LastMaster, v.LastMasterLost = describeMaster(&o, names), peer.lost
+			v.LastMasterBest = int(peer.best)
 			v.Preempting = st.State == vrrpcompat.Backup && o.Priority < st.Priority && boottime.Now()-o.HeardAt < 2*o.Interval
 			v.MasterDown = time.Duration(p.settings.machine.DownTimerAdverts)*o.Interval + time.Duration(256-v.Priority)*o.Interval/256
 		}
+		v.Demoted, v.StaysBackup, v.HasMasterHook = p.demotion.active, p.staysBackup(), p.mayStartServices
 		v.Period, v.Continuing = p.tenure.ended, p.tenure.held && !v.Up && p.succeeds
 	}
 	if p.fault != "" {

@@ -149,6 +149,7 @@ var (
 	SecretFileStale   = kind("secret-file-stale", warning, 0, "")
 	CertExpiring      = kind("certificate-expiring", warning, 0, "renew it, then run raftvip reload on NODE")
 	vrrpBackupUnknown = kind("vrrp-backup-unknown", warning, 0, "monitor the VRRP peer on its own machine")
+	vrrpStaysBackup   = kind("vrrp-stays-backup", warning, 0, "")
 	vrrpMismatch      = kind("vrrp-mismatch", warning, 0, "")
 	vrrpOnly          = kind("vrrp-only", warning, 0, "")
 	hookFailed        = kind("hook-failed", warning, 0, rerunHook)

@@ -104,7 +104,7 @@ func (j *judge) judgeOnlyVoter() {
 			p.Fix = `check that the VRRP peer runs; this node hears it only as master, see docs/hybrid.md "Status"`
 		}
 	case slices.ContainsFunc(routers, func(v api.VirtualRouter) bool { return v.Up }):
-		j.Add(vrrpBackupUnknown, "", "VRRP does not show whether a backup would take over from %s", j.Node.Name)
+		j.backupUnknown(routers)
 	}
 }
 

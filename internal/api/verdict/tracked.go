@@ -65,6 +65,7 @@ func (j *judge) judgeService(g api.Group, node string, s api.Service) {
 	}
 	if peer != "" {
 		text = fmt.Sprintf("%s serves %s; %s", peer, named(g.Addresses), text)
+		fix = j.besideMasterHook(node, s, fix)
 	}
 	p := j.Add(kind, node, "%s", text)
 	p.Groups, p.Fix = []string{g.Name}, fix

@@ -37,6 +37,9 @@ func routers(j *judge) {
 				j.Add(checkFails, here, "%s fails on the VRRP %s %s", name, v.State, here)
 			}
 		}
+		if v.StaysBackup && v.Entitled && v.Master != nil {
+			j.judgeStayingBackup(v)
+		}
 		for _, p := range v.Problems {
 			from := p.From.String()
 			if p.Node != "" {
@@ -45,6 +48,35 @@ func routers(j *judge) {
 			if p.Age <= mismatchFresh.Seconds() {
 				j.Add(vrrpMismatch, here, "vrrp %s: %s %s", v.Instance, from, p.Text)
 			}
+		}
+	}
+}
+
+// judgeStayingBackup names the way back of an instance that will not preempt by itself.
+func (j *judge) judgeStayingBackup(v api.VirtualRouter) {
+	p := j.Add(vrrpStaysBackup, j.Node.Name, "%s does not take %s back from the VRRP router %s: a service has failed here, and the hooks may have given that router newer data",
+		j.Node.Name, v.Instance, v.Master.Address)
+	p.Fix = "when " + j.Node.Name + " works and has the newest data, run there: systemctl restart raftvip"
+}
+
+// besideMasterHook amends the fix of a service that is down on a VRRP backup. If a hook starts that service, a start by hand
+// would run it on both machines.
+func (j *judge) besideMasterHook(node string, s api.Service, fix string) string {
+	hasHook := slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.HasMasterHook })
+	startsUnit := !s.IsCheck() && (s.Cause == "" || s.Cause == api.ServiceStopped || s.Cause == api.ServiceCrashed)
+	if !hasHook || !startsUnit {
+		return fix
+	}
+	return fmt.Sprintf("if a hook starts %s, leave it stopped on %s, which fails back with: systemctl restart raftvip; otherwise, %s", s.Name, node, fix)
+}
+
+// backupUnknown says what a master knows of the peer that it has preempted.
+func (j *judge) backupUnknown(routers []api.VirtualRouter) {
+	p := j.Add(vrrpBackupUnknown, "", "VRRP does not show whether a backup would take over from %s", j.Node.Name)
+	for _, v := range routers {
+		if last := v.LastMaster; v.Up && last.Priority < v.LastMasterBest {
+			p.Text += fmt.Sprintf("; the VRRP router %s had lowered its priority from %d to %d, so its check may be failing", last.Address, v.LastMasterBest, last.Priority)
+			return
 		}
 	}
 }
@@ -79,10 +111,10 @@ func lacksPeer(v api.VirtualRouter) bool {
 	return v.LastMaster == nil || v.LastMasterLost || missesPreferred(v)
 }
 
-// missesPreferred reports whether a master knows a router that should have preempted it. With priority 1
-// it is only waiting for that, because its service is down.
+// missesPreferred reports whether a master knows a router that should have preempted it. A demoted
+// master is only waiting for that, because its service is down.
 func missesPreferred(v api.VirtualRouter) bool {
-	return v.Up && v.Priority > 1 && v.LastMaster != nil && v.LastMaster.Priority > v.Priority
+	return v.Up && !v.Demoted && v.LastMaster != nil && v.LastMaster.Priority > v.Priority
 }
 
 // besideVRRP says who serves a single member's hybrid instances, and what VRRP shows of a successor. The result is the

@@ -42,11 +42,14 @@ func (a *advice) servicesForVRRP() vrrp.Services {
 	return vrrp.Services{
 		Down:          down > 0,
 		New:           slices.ContainsFunc(own.Services, func(one api.Service) bool { return one.State == api.ServiceNew }),
+		MayBeStarting: !slices.ContainsFunc(own.Services, isDeadUnit),
 		BetterMember:  betterMember,
 		HasMasterHook: mayStartServices(a.file.Config(), a.duties.of(a.file.Config(), s.Instances)),
 		HooksBusy:     hooks.Running || hooks.Waiting,
 	}
 }
+
+func isDeadUnit(s api.Service) bool { return s.State == api.ServiceDown && !s.IsCheck() && !s.Starting }
 
 // mayStartServices reports whether a takeover tells a hook, or the reader of a FIFO.
 func mayStartServices(file *config.Config, duties health.Duties) bool {

@@ -139,7 +139,7 @@ func (t *tracked) judge(now time.Time) {
 	s.Checking = !t.setUp && (!t.answer.given || awaitsMarker)
 	s.Presumed = s.Checking && !t.answer.given && t.marker.IsZero()
 	s.Full, s.Error = t.stall.full(), ""
-	s.Unbound = ""
+	s.Unbound, s.Starting = "", false
 	if s.Checking || t.runs() && !t.stall.hung() {
 		if s.State == api.ServiceDown {
 			s.Since = now
@@ -150,7 +150,7 @@ func (t *tracked) judge(now time.Time) {
 	if s.State != api.ServiceDown {
 		*s = api.Service{Name: s.Name, State: api.ServiceDown, Since: now, Unnoticed: t.stall.stopped.Seconds()}
 	}
-	s.Unbound = t.answer.Unbound
+	s.Unbound, s.Starting = t.answer.Unbound, t.cause() == api.ServiceStarting
 	if t.err != nil {
 		s.Error = t.err.Error()
 	}

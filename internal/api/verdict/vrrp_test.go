@@ -1,0 +1,35 @@
+package verdict
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+)
+
+func TestAdviceBesideAVRRPPeer(t *testing.T) {
+	peer := &api.VRRPMaster{Address: netip.MustParseAddr("192.0.2.2"), Priority: 40}
+	stopped := []api.Service{{Name: "haproxy", State: api.ServiceDown, Cause: api.ServiceStopped}}
+	for name, tt := range map[string]struct {
+		router        api.VirtualRouter
+		services      []api.Service
+		want, without string
+	}{
+		"a stopped service":     {api.VirtualRouter{Master: peer}, stopped, "on lb1, run: systemctl enable --now haproxy", "hook"},
+		"a hook may start it":   {api.VirtualRouter{Master: peer, HasMasterHook: true}, stopped, "if a hook starts haproxy, leave it stopped on lb1", "newer data"},
+		"the node stays backup": {api.VirtualRouter{Master: peer, StaysBackup: true}, nil, "run there: systemctl restart raftvip", "haproxy"},
+		"a steady peer":         {api.VirtualRouter{Up: true, Priority: 150, LastMaster: peer, LastMasterBest: 40}, nil, "VRRP does not show", "lowered"},
+		"a failing peer":        {api.VirtualRouter{Up: true, Priority: 150, LastMaster: peer, LastMasterBest: 100}, nil, "from 100 to 40, so its check may be failing", "one voter"},
+	} {
+		st := healthy()
+		tt.router.Instance, tt.router.Mode, tt.router.Entitled = "web", "hybrid", true
+		st.Cluster, st.Nodes, st.VRRP = api.Cluster{Leader: "lb1", Voters: 1}, st.Nodes[:1], []api.VirtualRouter{tt.router}
+		st.Groups[0].Nodes[0].Services = tt.services
+		Judge(&st, time.Now(), nil)
+		if got := strings.Join(st.Warnings, "\n"); !strings.Contains(got, tt.want) || strings.Contains(got, tt.without) {
+			t.Errorf("%s: status warns %q, want %q and not %q", name, got, tt.want, tt.without)
+		}
+	}
+}
