@@ -172,6 +172,9 @@ func (l *loader) vip(pos Pos, block, s string) (netip.Prefix, bool) {
 		return bad("not an IP address")
 	case addr.Zone() != "": // a prefix cannot have a zone
 		return bad("zone not allowed, use dev")
+	case addr.IsUnspecified():
+		l.errorf(pos, "%s: %s: not an address that a client can use; remove the line", block, shorten(s))
+		return netip.Prefix{}, false
 	}
 	// Report problems with the address itself before checking its length.
 	if err := vipaddr.Check(netip.PrefixFrom(addr, addr.BitLen())); err != nil {

@@ -32,6 +32,10 @@ func (l *loader) adviseCommand(c command) {
 			path = found
 		}
 	}
+	if socket := bashSocket(argv); socket != "" && l.lacksBash(path) {
+		l.warnf(pos, `%s: only bash knows %s, and sh is another shell on this machine, so the command always fails, also under keepalived; write "/bin/bash -c '<%[2]s'"`,
+			keyword, shorten(socket))
+	}
 	text := l.scriptText(path)
 	if why := l.notExecutable(text); why != "" {
 		c.refuse("%s %s: cannot run: %s", keyword, shorten(path), why)
@@ -43,6 +47,27 @@ func (l *loader) adviseCommand(c command) {
 	if command := l.actsOnKeepalived(lines); command != "" {
 		l.warnf(pos, "%s %s: acts on keepalived (%s), which no longer owns the addresses: use raftvip drain and raftvip status, or let the check fail", keyword, shorten(argv[0]), command)
 	}
+}
+
+// socketPath matches the paths for which bash opens a connection.
+var socketPath = regexp.MustCompile(`/dev/(?:tcp|udp)/[^\s;&|'"()]*`)
+
+// bashSocket returns such a path if the command leaves it to sh, or "".
+func bashSocket(argv []string) string {
+	line := strings.Join(argv[1:], " ")
+	if filepath.Base(argv[0]) != "sh" || strings.Contains(line, "bash") {
+		return ""
+	}
+	return socketPath.FindString(line)
+}
+
+// lacksBash reports whether the shell at a path is known to be another than bash.
+func (l *loader) lacksBash(path string) bool {
+	if l.opt.Lstat == nil {
+		return false
+	}
+	shell, err := l.walk(path)
+	return err == nil && filepath.Base(shell.Resolved) != "bash"
 }
 
 // shellWord returns a word that needs a shell, in a command that runs without one.

@@ -130,7 +130,8 @@ func (l *loader) notef(pos Pos, format string, args ...any) {
 
 // harmless lists the reasons of noEffectTable that need no warning at each load. The settings of LVS
 // are among them, because virtual_server has its own. migrate names the few lines that a site can miss.
-var harmless = []string{onlyVRRP, noVRRPGarp, noFirewall, noLVS, noTuning, alwaysChecked, separately, linkState, alwaysSo, firstRun}
+var harmless = []string{onlyVRRP, noVRRPGarp, noFirewall, noLVS, noTuning, alwaysChecked, separately, linkState, alwaysSo, firstRun,
+	ownSockets, otherRouters, newChecksum, lateMaster}
 
 // inert reports whether a keyword of known cannot change who owns an address.
 func inert(keyword string, known keywords) bool {

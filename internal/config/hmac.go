@@ -113,6 +113,12 @@ func (l *loader) hmacKey(n *syntax.Node) (k HMACKey, ok bool) {
 	}
 	text := args[1].Text
 	if path, found := strings.CutPrefix(text, "file:"); found {
+		if l.lacksCredentials(n.Pos) {
+			l.errorf(n.Pos, "key %d: its file is a credential of keepalived's service, which only that service can read; "+
+				`write file: and the path that LoadCredential= names in "systemctl cat keepalived"; for an encrypted credential, `+
+				`first write the key to a file of mode 600 with "systemd-creds decrypt"`, k.ID)
+			return k, false
+		}
 		var err error
 		if text, err = l.keyFile(n, path); err != nil {
 			l.errorf(n.Pos, "key %d: cannot read its file: %v", k.ID, err)
@@ -133,6 +139,13 @@ func (l *loader) hmacKey(n *syntax.Node) (k HMACKey, ok bool) {
 		return k, false
 	}
 	return k, true
+}
+
+// lacksCredentials reports whether a line names systemd's directory of credentials, which this process does not have.
+func (l *loader) lacksCredentials(pos Pos) bool {
+	return slices.ContainsFunc(l.diags, func(d Diagnostic) bool {
+		return d.Pos == pos && d.Message == syntax.UnsetVariable("CREDENTIALS_DIRECTORY")
+	})
 }
 
 func (l *loader) keyFile(n *syntax.Node, path string) (string, error) {

@@ -60,9 +60,10 @@ var lists = map[string]string{
 	"startup_script": "Startup", "startup_script_timeout": "Timeout", "shutdown_script": "Shutdown", "shutdown_script_timeout": "Timeout",
 	"announce": "Announcers", "cloud": "Clouds", "bgp": "BGPs", "probe": "Probes", "neighbor": "Neighbors", "bfd": "BFD", "tls": "TLS",
 	"register": "Local.CredentialsFile", "command": "Local.Commands", "direct_routing": "DirectServices",
-	"group": "SyncGroup", "unicast_peer": "Peers", "authentication": "Password", "auth_hmac": "HMAC", "mcast_src_ip": "Source", "vrrp_startup_delay": "StartupDelay",
-	"weight":      "TrackRef.Weight", // the default for each line that tracks the block
-	"script_user": "Global.ScriptPolicy", "enable_script_security": "Global.ScriptPolicy",
+	"group": "SyncGroup", "unicast_peer": "Peers", "authentication": "Password", "auth_hmac": "HMAC", "mcast_src_ip": "Source", "vrrp_startup_delay": "SilentUntil",
+	"vrrp_delay_after_boot": "SilentUntil",
+	"weight":                "TrackRef.Weight", // the default for each line that tracks the block
+	"script_user":           "Global.ScriptPolicy", "enable_script_security": "Global.ScriptPolicy",
 	"global_defs": "Global", "vrrp_script": "Scripts", "vrrp_instance": "Instances", "vrrp_sync_group": "SyncGroup", "raft": "Raft",
 }
 

@@ -90,6 +90,18 @@ const (
 	linkState     = "link state comes from netlink"
 	alwaysSo      = "raftvip always behaves this way"
 	firstRun      = "as in keepalived, the first run decides the state"
+	ownSockets    = "raftvip manages its own VRRP sockets"
+	otherRouters  = "raftvip does not log the advertisements of other virtual routers"
+	newChecksum   = "raftvip calculates checksums as current versions of keepalived do"
+	lateMaster    = "a master that was delayed steps down only when it hears a better master"
+)
+
+// noEffectWithVRRP replaces the reasons of noEffectTable that hold only for a block without VRRP.
+var noEffectWithVRRP = table(
+	entry(ownSockets, "disable_local_igmp", "vrrp_rx_bufs_policy", "vrrp_rx_bufs_multiplier", "kernel_rx_buf_size"),
+	entry(otherRouters, "log_unknown_vrids"),
+	entry(newChecksum, "old_unicast_checksum"),
+	entry(lateMaster, "timer_expired_backup", "thread_timer_expired"),
 )
 
 // noEffectTable has every keyword of keepalived 2.4 that is not supported. A
@@ -124,7 +136,7 @@ var noEffectTable = map[context]map[string]string{
 			"stats_dump_file", "json_dump_file", "state_dump_file_location", "stats_dump_file_location",
 			"json_dump_file_location"),
 		entry(noTuning, "max_auto_priority", "min_auto_priority_delay", "vrrp_priority", "vrrp_no_swap",
-			"vrrp_rt_priority", "vrrp_cpu_affinity", "vrrp_rlimit_rttime", "vrrp_rlimit_rtime", "process_names",
+			"vrrp_rt_priority", "vrrp_cpu_affinity", "vrrp_rlimit_rttime", "vrrp_rlimit_rtime", "process_name", "process_names",
 			"*_process_name", "umask", "random_seed", "*_rcv_bufs", "*_rcv_bufs_force", "vrrp_netlink_*",
 			"iproute_usr_dir", "iproute_etc_dir"),
 		entry(noSNMP, "enable_snmp_*", "enable_traps", "snmp_*"),

@@ -5,7 +5,10 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 )
 
 // resolve runs the checks that need all blocks. Block order does not matter to raftvip, but
@@ -357,15 +360,20 @@ func apart(a, b *VRRP) bool {
 const (
 	maxInstances = 1024
 	maxAddresses = 4096
+	maxName      = 255 // bytes, of an instance or an ownership group
 )
 
-// checkLimits reports the first instance and the first address that the cluster would refuse.
+// checkLimits reports the names, the first instance and the first address that the cluster would refuse.
 // Instances with "vrrp only" are not replicated, and do not count.
 func (l *loader) checkLimits() {
 	var instances, addresses []Pos
 	for _, in := range l.cfg.Instances {
 		if !in.Shared() {
 			continue
+		}
+		l.checkReplicatedName(in.Pos, "vrrp_instance", in.Name)
+		if l.cfg.Raft.Ownership == Separate {
+			l.checkReplicatedName(l.syncGroupPos(in.SyncGroup), "vrrp_sync_group", in.SyncGroup)
 		}
 		instances = append(instances, in.Pos)
 		for _, a := range in.Addresses {
@@ -378,4 +386,19 @@ func (l *loader) checkLimits() {
 	if len(addresses) > maxAddresses {
 		l.errorf(addresses[maxAddresses], "virtual address: the file has %d addresses; must be at most %d in a cluster", len(addresses), maxAddresses)
 	}
+}
+
+func (l *loader) checkReplicatedName(pos Pos, keyword, name string) {
+	unprintable := func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }
+	if len(name) > maxName || strings.ContainsFunc(name, unprintable) {
+		l.errorf(pos, "%s %s: the name must be at most %d bytes of printable text in UTF-8", keyword, shorten(name), maxName)
+	}
+}
+
+// syncGroupPos returns where a sync group is defined, or the zero Pos.
+func (l *loader) syncGroupPos(name string) Pos {
+	if i := slices.IndexFunc(l.cfg.SyncGroups, func(g *SyncGroup) bool { return g.Name == name }); i >= 0 {
+		return l.cfg.SyncGroups[i].Pos
+	}
+	return Pos{}
 }

@@ -93,7 +93,24 @@ func (l *loader) commandAndUser(n *syntax.Node) (argv, more []string) {
 		l.errorf(n.Pos, `%s: missing command; must be a command in double quotes`, keyword)
 		return nil, nil
 	}
-	return l.arguments(n.Pos, keyword, words[1]), words[2:]
+	if argv = l.arguments(n.Pos, keyword, words[1]); argv != nil {
+		l.adviseBackslashes(n)
+	}
+	return argv, words[2:]
+}
+
+// adviseBackslashes warns about a command that has other arguments under some version of keepalived.
+func (l *loader) adviseBackslashes(n *syntax.Node) {
+	versions := syntax.OtherReadings(n.Raw)
+	if len(versions) == 0 {
+		return
+	}
+	verb := "reads"
+	if len(versions) > 1 {
+		verb = "read"
+	}
+	l.warnf(n.Pos, `%s: keepalived %s %s the backslashes of this command differently from raftvip, so the program gets other arguments; `+
+		`move the command into a script file`, n.Keyword(), strings.Join(versions, " and "), verb)
 }
 
 // arguments splits a command, or returns nil after an error.
@@ -122,11 +139,8 @@ func (l *loader) fileToOpen(n *syntax.Node, argv []string) []string {
 		l.errorf(n.Pos, "%s <%s: must be the absolute path of a file to open", n.Keyword(), shorten(path))
 		return nil
 	}
-	for _, transport := range []string{"tcp", "udp"} {
-		if rest, ok := strings.CutPrefix(path, "/dev/"+transport+"/"); ok {
-			l.warnf(n.Pos, `%s <%s: only bash knows such a path, and as a file it never exists: this check always fails, as in keepalived; write "/bin/bash -c '</dev/%s/%s'"`,
-				n.Keyword(), shorten(path), transport, rest)
-		}
+	if strings.HasPrefix(path, "/dev/tcp/") || strings.HasPrefix(path, "/dev/udp/") {
+		return []string{"/bin/sh", "-c", "<" + path} // bash opens a connection for such a path, and keepalived calls system(3)
 	}
 	return []string{"<" + path}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -77,6 +78,9 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known keywords) {
 		l.cfg.VirtualServers = append(l.cfg.VirtualServers, n.Pos)
 	}
 	if reason, ok := noEffect(ctx, keyword); ok {
+		if speaksVRRP := known.has("v3_checksum_as_v2"); speaksVRRP { // global_defs and instances both have it then
+			reason = cmp.Or(noEffectWithVRRP[keyword], reason)
+		}
 		if reason == noBFD && l.warnedBFD {
 			return // that diagnostic covers the whole block
 		}

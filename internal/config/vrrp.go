@@ -74,10 +74,18 @@ type VRRP struct {
 	DownTimerAdverts int
 	// StartupDelay holds the instance at the start of the daemon. Default 0.
 	StartupDelay time.Duration
+	// DelayAfterBoot holds the instance until the machine has been up for so long. Default 0.
+	DelayAfterBoot time.Duration
 	// VRF is the VRF searched for the interface of Source if none is named; "" searches all.
 	VRF string
 	// Strict is vrrp_strict. Its effects are already applied to the fields above.
 	Strict bool
+}
+
+// SilentUntil returns the end of StartupDelay and DelayAfterBoot for a daemon that started at began.
+// Both times count from the machine's boot.
+func (v *VRRP) SilentUntil(began time.Duration) time.Duration {
+	return max(began+v.StartupDelay, v.DelayAfterBoot)
 }
 
 // A VRRPPeer is one line of unicast_peer.
@@ -199,6 +207,7 @@ func (d *defaults) vrrpKeywords() keywords {
 		seconds("vrrp_garp_lower_prio_delay", &v.LowerPrio.Delay, "0", "4294").hidden(),
 		number("vrrp_garp_lower_prio_repeat", &v.LowerPrio.Repeat, 0, 10000).hidden(),
 		seconds("vrrp_startup_delay", &v.StartupDelay, "0", "4294"),
+		seconds("vrrp_delay_after_boot", &v.DelayAfterBoot, "0", "4294"),
 	}
 }
 

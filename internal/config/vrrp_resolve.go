@@ -26,6 +26,7 @@ func (l *loader) resolveVRRP(in *instanceBlock) {
 	l.vrrpIdentity(in, &r)
 	l.vrrpVersion(in, &r)
 	l.vrrpTransport(in, &r)
+	l.adviseOldChecksum(in, &r)
 	l.vrrpStrict(in, &r)
 	l.resolveHMAC(in, &r)
 	if r.Mode == VRRPHybrid {
@@ -161,7 +162,7 @@ func (l *loader) vrrpStrict(in *instanceBlock, r *VRRP) {
 	name := shorten(in.Name)
 	l.notef(in.Pos, "vrrp_instance %s: vrrp_strict: its firewall rule is not applied, so the addresses accept traffic; its other rules apply", name)
 	if len(r.Peers) > 0 {
-		l.errorf(l.pos(in, "unicast_peer"), "unicast_peer: vrrp_strict forbids it; write strict_mode off in this instance, or use multicast")
+		l.errorf(l.pos(in, "unicast_peer"), "unicast_peer: vrrp_strict forbids it; %s", leavingStrict(r))
 	}
 	if r.Password != "" {
 		l.warnf(l.pos(in, "authentication"), "authentication: ignored with vrrp_strict, as in keepalived")
@@ -177,6 +178,32 @@ func (l *loader) vrrpStrict(in *instanceBlock, r *VRRP) {
 	}
 	r.LowerPrioNoAdvert, r.HigherPrioSendAdvert, r.OwnerIgnoreAdverts = true, false, true
 	r.LowerPrio = LowerPrio{}
+}
+
+// leavingStrict says how to turn vrrp_strict off on one router. Its peers keep vrrp_strict meanwhile, so the
+// authentication that vrrp_strict has overridden must not come into force.
+func leavingStrict(r *VRRP) string {
+	advice := "write strict_mode off in this instance"
+	if r.Password != "" || r.AHPos != (Pos{}) {
+		advice += ", and remove its authentication block: a peer with vrrp_strict sends no password, so both would become master"
+	}
+	if r.HMAC != nil && r.HMAC.Mode != HMACEnforce {
+		advice += "; also write mode enforce in its auth_hmac block, as vrrp_strict implies"
+	}
+	return advice
+}
+
+// adviseOldChecksum warns where old_unicast_checksum would have changed the advertisements.
+func (l *loader) adviseOldChecksum(in *instanceBlock, r *VRRP) {
+	if affected := r.Version == 3 && !r.IPv6 && len(r.Peers) > 0; !affected {
+		return
+	}
+	for _, line := range l.cfg.Ignored {
+		if line.Block == "vrrp_instance "+in.Name && line.Keyword == "old_unicast_checksum" && !slices.Contains(line.Args, "never") {
+			l.warnf(line.Pos, "old_unicast_checksum: not supported; raftvip and a peer with that checksum ignore each other, and both become master: "+
+				"write version 2 on all routers")
+		}
+	}
 }
 
 // raftTakeover is how many heartbeat timeouts a Raft failover can plausibly take.

@@ -42,6 +42,8 @@ type Files struct {
 type Path struct {
 	// File is the file at the end of the path.
 	File FileStat
+	// Resolved is the path of File, without symbolic links.
+	Resolved string
 	// Unsafe names the first part of the path that a user other than root could change, and says
 	// why. It is "" if there is none.
 	Unsafe string
@@ -77,6 +79,7 @@ func (f Files) Walk(path string) (Path, error) {
 			at, p.File = next, st
 		}
 	}
+	p.Resolved = at
 	return p, nil
 }
 

@@ -15,7 +15,7 @@ type hybridInputs struct {
 	successor bool
 	// speaks: the cluster has the instance speak VRRP. Otherwise Raft alone decides.
 	speaks bool
-	// started: vrrp_startup_delay is over.
+	// started: vrrp_startup_delay and vrrp_delay_after_boot are over.
 	started bool
 	// fault says why the instance's virtual router cannot work here, or "".
 	fault string
@@ -50,7 +50,7 @@ func decideHybrid(in hybridInputs) hybridDecision {
 	case in.fault != "":
 		return hybridDecision{why: in.fault}
 	case !in.started:
-		return hybridDecision{why: "waiting for vrrp_startup_delay"}
+		return hybridDecision{why: "waiting for vrrp_startup_delay or vrrp_delay_after_boot"}
 	case in.waitsFor != "":
 		return hybridDecision{why: fmt.Sprintf("Raft owner, waiting until instance %s of the same vrrp_sync_group can be VRRP master too", in.waitsFor)}
 	case in.demoted && in.master:
@@ -69,7 +69,7 @@ func decideHybrid(in hybridInputs) hybridDecision {
 
 // plainInputs are the inputs of the decision for an instance with "vrrp only".
 type plainInputs struct {
-	// started: vrrp_startup_delay is over.
+	// started: vrrp_startup_delay and vrrp_delay_after_boot are over.
 	started bool
 	// claimed describes a conflict with the cluster's instances or addresses, or is "".
 	claimed string
@@ -106,7 +106,7 @@ func decidePlain(in plainInputs) plainDecision {
 	case in.group != nil && in.group.state == stateFault:
 		return *in.group
 	case !in.started:
-		return plainDecision{state: "initialize", why: "waiting for vrrp_startup_delay"}
+		return plainDecision{state: "initialize", why: "waiting for vrrp_startup_delay or vrrp_delay_after_boot"}
 	case !in.check.Ready:
 		return plainDecision{state: "initialize", why: "waiting for the first result of each check"}
 	case in.group != nil:

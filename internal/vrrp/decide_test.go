@@ -85,7 +85,7 @@ func TestDecideVRRPOnly(t *testing.T) {
 		"takes part":  {ready, plainDecision{runs: true, state: "backup"}},
 		"master":      {with(func(in *plainInputs) { in.master = true }), plainDecision{runs: true, up: true, state: "master", why: "VRRP master with priority 120"}},
 		"first check": {with(func(in *plainInputs) { in.check.Ready, in.master = false, true }), plainDecision{state: "initialize", why: "waiting for the first result of each check"}},
-		"delay":       {with(func(in *plainInputs) { in.started, in.master = false, true }), plainDecision{state: "initialize", why: "waiting for vrrp_startup_delay"}},
+		"delay":       {with(func(in *plainInputs) { in.started, in.master = false, true }), plainDecision{state: "initialize", why: "waiting for vrrp_startup_delay or vrrp_delay_after_boot"}},
 		"faults": {with(func(in *plainInputs) {
 			in.master, in.check.Faults, in.faults = true, []string{"script a failed"}, []string{"no interface"}
 		}), plainDecision{state: "fault", why: "script a failed; no interface"}},

@@ -123,7 +123,7 @@ type virtualRouter struct {
 
 	speaks bool // the cluster has it speak VRRP
 	fault  string
-	// silentUntil is the end of vrrp_startup_delay.
+	// silentUntil is the end of vrrp_startup_delay and vrrp_delay_after_boot.
 	silentUntil time.Duration
 	last        hybridDecision
 	// tenure counts this node's periods as master. A router that continues one begins no new period.
@@ -281,7 +281,7 @@ func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config
 		h.silence(p, false)
 		return
 	}
-	p.silentUntil, p.lowerPrio = h.began+file.VRRP.StartupDelay, file.VRRP.LowerPrio
+	p.silentUntil, p.lowerPrio = file.VRRP.SilentUntil(h.began), file.VRRP.LowerPrio
 	settings, report := settingsOf(file), h.report()
 	if !mayDemote(c, file) {
 		services = Services{}

@@ -98,7 +98,7 @@ func (p *Plain) examine(vr *plainRouter, report check.InstanceReport) {
 	}
 	vr.wanted = addrs
 	vr.inputs = plainInputs{
-		started: p.now() >= p.began+in.VRRP.StartupDelay, claimed: p.claimed(in), check: report, faults: faults,
+		started: p.now() >= in.VRRP.SilentUntil(p.began), claimed: p.claimed(in), check: report, faults: faults,
 	}
 	if vr.inputs.claimed != "" {
 		// A reconciler removes listed addresses that it does not own, even those that the cluster

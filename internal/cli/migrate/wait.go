@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -26,9 +27,10 @@ func (m *Migration) step(format string, args ...any) {
 // patience is how long a step may take with the timers of the file.
 func (m *Migration) patience() time.Duration {
 	var longest time.Duration
+	now := boottime.Now()
 	for _, in := range m.file.Instances {
 		if v := in.VRRP; v != nil {
-			longest = max(longest, v.StartupDelay+in.PreemptDelay+time.Duration(v.DownTimerAdverts+1)*in.AdvertInt)
+			longest = max(longest, v.SilentUntil(now)-now+in.PreemptDelay+time.Duration(v.DownTimerAdverts+1)*in.AdvertInt)
 		}
 	}
 	return 30*time.Second + longest

@@ -121,7 +121,7 @@ func (p *parser) predefined(name string, pos Pos) (string, bool) {
 	if kind, param, _ := strings.Cut(name, " "); kind == "_ENV" {
 		value, ok := p.opt.Env(strings.TrimSpace(param))
 		if !ok {
-			p.warnf(pos, "${_ENV %s}: not set in the environment; replaced by nothing", strings.TrimSpace(param))
+			p.warnf(pos, "%s", UnsetVariable(strings.TrimSpace(param)))
 			return "", true
 		}
 		return strings.NewReplacer("\n", " ", "\x00", "").Replace(value), true
@@ -129,6 +129,11 @@ func (p *parser) predefined(name string, pos Pos) (string, bool) {
 		return p.random(param, pos)
 	}
 	return "", false
+}
+
+// UnsetVariable returns the message of the warning about a variable that the environment lacks.
+func UnsetVariable(name string) string {
+	return "${_ENV " + name + "}: not set in the environment; replaced by nothing"
 }
 
 // maxRandom is where the range of ${_RANDOM} ends unless it is said (keepalived.conf(5)).
