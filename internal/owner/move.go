@@ -90,7 +90,9 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (e
 		return err
 	}
 	o.damping.misses.Tried(o.cfg.Now(), to)
-	o.lapse = lapse{}
+	if o.lapse.active() { // a leader that did not own has no ownership to lose
+		o.endLapse("handed over to " + s.Nodes[to].Name + ": " + reason)
+	}
 	// This node advertised itself as VRRP master until now, and the new owner does from now on, so
 	// the VRRP peers see one master throughout.
 	o.cfg.Consent.Decide(false, true, nil)
