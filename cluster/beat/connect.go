@@ -113,6 +113,7 @@ func (s *Sender) useLocked(p *pair, conn Conn) {
 		p.conn.Close()
 	}
 	p.conn, p.outstanding, p.repeat, p.paths.stream = conn, nil, 0, path{}
+	p.paths.connected = s.o.Now()
 	s.readers.Go(func() { s.read(p, conn, conn, viaStream) })
 	if d, ok := conn.(*dual); ok {
 		s.readers.Go(func() { s.read(p, conn, d.datagrams, viaDatagram) })

@@ -11,6 +11,8 @@ const (
 	lostAfter = 3
 	// checkEvery is how often datagrams are tried while they are not answered.
 	checkEvery = 2 * time.Second
+	// triedFor is how long datagrams are tried on a new connection before Path calls them unanswered.
+	triedFor = checkEvery + checkEvery/2
 	// recheckEvery is how often a node that leads nothing tries datagrams that were answered.
 	recheckEvery = time.Minute
 	// replaceAfter is how long the stream may stay unanswered, while datagrams are answered, before a
@@ -55,6 +57,8 @@ func (p path) unusedFor(d, now time.Duration) bool { return !p.used || now-p.sen
 // hold back the next.
 type paths struct {
 	stream, datagram path
+	// connected is when the connection was made.
+	connected time.Duration
 	// roundTrip follows the fastest recent reply. A slower one has probably met loss.
 	roundTrip time.Duration
 }

@@ -120,7 +120,8 @@ func TestDatagramsKeepTheLeaseUnderLoss(t *testing.T) {
 func TestStreamReplacesBlockedDatagrams(t *testing.T) {
 	runDual(t, time.Millisecond, func(l *dualLab) {
 		l.datagrams.loss.Store(100)
-		l.holds(10*pace, "tcp")
+		l.holds(10*pace, "") // the connection is new
+		l.holds(checkEvery, "tcp")
 		if stream, datagrams := l.holds(100*pace, "tcp"); stream != 100 || datagrams != 5 {
 			t.Errorf("100 beats took %d datagrams and %d messages on the stream", datagrams, stream)
 		}

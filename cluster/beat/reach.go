@@ -22,6 +22,7 @@ func (s *Sender) Path(node string) string {
 	case p == nil:
 	case p.paths.datagramsWork(s.o.Now(), s.interval()):
 		return "udp"
+	case p.paths.datagram.used && s.o.Now()-p.paths.connected < triedFor: // a node that has just started may have missed the first
 	case p.paths.stream.replied && !p.paths.stream.silentFor(s.patience(), s.o.Now()):
 		return "tcp"
 	}
