@@ -18,6 +18,9 @@ const (
 	SettingsLevel = 9
 	// CloudLevel is the first feature level that has Settings.Cloud and TiebreakCloud.
 	CloudLevel = 10
+	// nodePageLevel is the first feature level at which the host of Settings.StatusPage may be nodeHost.
+	nodePageLevel = 11
+	nodeHost      = "node"
 	// maxURL limits the URL of a check.
 	maxURL = 200
 	// autoHeartbeat is the configured timeout that pauses may raise.
@@ -40,7 +43,7 @@ type Settings struct {
 	// Drain is how long connections drain after a planned move. NoDrain overrules it and DrainProxies.
 	Drain   time.Duration `json:"drain,omitempty" level:"9"`
 	NoDrain bool          `json:"no_drain,omitempty" level:"9"`
-	// StatusPage is the HOST:PORT of the status page and the metrics.
+	// StatusPage is the HOST:PORT of the status page and the metrics. The host "node" stands for each node's own address.
 	StatusPage string `json:"status_page,omitempty" level:"9"`
 	// Timeout is a fixed heartbeat timeout. A Configuration with a timeout of its own clears it.
 	Timeout time.Duration `json:"timeout,omitempty" level:"9"`
@@ -68,7 +71,14 @@ type SetCommand struct {
 // Level returns the feature level that the command needs.
 func (c SetCommand) Level() int {
 	level, _ := levelOf(reflect.ValueOf(c))
+	if c.servesPageOnNodes() {
+		level = max(level, nodePageLevel)
+	}
 	return max(level, SettingsLevel)
+}
+
+func (c SetCommand) servesPageOnNodes() bool {
+	return c.StatusPage != nil && strings.HasPrefix(*c.StatusPage, nodeHost+":")
 }
 
 // AppliedTo returns the settings after the command, and a refusal if they are not valid.
@@ -147,11 +157,11 @@ func checkDrainTime(d time.Duration) error {
 func checkStatusPage(address string) error {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || !validPort(port) {
-		return errors.New("the address must be like 127.0.0.1:7356, or :7356 for all addresses")
+		return errors.New("the address must be like 127.0.0.1:7356, node:7356 for each node's own address, or :7356 for all addresses")
 	}
 	everywhere := host == "" || host == "0.0.0.0" || host == "::"
-	if !everywhere && !loopback(host) {
-		return errors.New("every node listens there, so the host must be the loopback or empty; for one node's address, write metrics_listen in its file")
+	if !everywhere && !loopback(host) && !strings.HasPrefix(address, nodeHost+":") {
+		return errors.New("every node listens there, so the host must be the loopback or empty; for each node's own address, use node:" + port)
 	}
 	return nil
 }

@@ -34,8 +34,9 @@ func (d *Daemon) servePage(ctx context.Context) {
 
 func (d *Daemon) pageAddress() string {
 	var cluster state.Settings
+	var advertised string
 	if d.node != nil && !d.kernel.Witness() { // a witness often stands in another network
-		cluster = d.node.Known().Settings
+		cluster, advertised = d.node.Known().Settings, d.node.Advertise()
 	}
-	return settings.Node{Cluster: cluster, File: d.file.Config()}.Page().Is
+	return settings.Node{Cluster: cluster, File: d.file.Config()}.PageAt(advertised)
 }

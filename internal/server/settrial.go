@@ -70,7 +70,7 @@ func (srv *Server) tryHere(ctx context.Context, c state.SetCommand) (t trial, _ 
 	t.Check, t.Require = service.TryURLs(ctx, srv.Services.Manager, asked)
 	now, next := settings.Node{Cluster: srv.Node.Known().Settings, File: file}, settings.Node{Cluster: asked, File: file}
 	t.Raised = srv.raisedIn(next)
-	if err := srv.tryPage(now.Page().Is, next.Page().Is); err != nil {
+	if err := srv.tryPage(now.PageAt(srv.Node.Advertise()), next.PageAt(srv.Node.Advertise())); err != nil {
 		t.Page = err.Error()
 	}
 	if t.Provider, err = srv.tryCloud(ctx, asked.Cloud, srv.Node.Known().Instances); err != nil {
@@ -79,12 +79,15 @@ func (srv *Server) tryHere(ctx context.Context, c state.SetCommand) (t trial, _ 
 	return t, nil
 }
 
-// tryPage opens the page's next address, unless the page itself has that port.
+// tryPage opens the page's next address. If the page itself has that port, it tries only the host.
 func (srv *Server) tryPage(now, next string) error {
 	_, has, _ := net.SplitHostPort(now) // "" has no port
-	_, wants, _ := net.SplitHostPort(next)
-	if wants == "" || wants == has {
+	host, wants, _ := net.SplitHostPort(next)
+	if wants == "" || next == now {
 		return nil
+	}
+	if wants == has {
+		next = net.JoinHostPort(host, "0")
 	}
 	ln, err := srv.ListenPage(next)
 	if err != nil {

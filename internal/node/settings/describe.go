@@ -7,11 +7,13 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 )
 
 // A View is a cluster as one node sees it.
@@ -57,7 +59,9 @@ func (f Flag) describe(v View) api.Setting {
 		notes = append(notes, bySet+" has "+set)
 	}
 	if f.effect != nil && value.Is != "" {
-		notes = append(notes, f.effect(value.Is))
+		if effect := f.effect(value); effect != "" {
+			notes = append(notes, effect)
+		}
 	}
 	return api.Setting{Name: f.Name, Value: shown, Source: value.Source, Notes: notes}
 }
@@ -103,8 +107,25 @@ func (v View) drain() Value[string] {
 	return Value[string]{Is: timeText(all[0].Is), Source: all[0].Source}
 }
 
-func pageAudience(address string) string {
+// drainAtStop names the shorter time that applies when the daemon stops, as in an upgrade.
+func drainAtStop(drain Value[string]) string {
+	const atStop = "a stop or an upgrade of raftvip drains for only "
+	length, err := time.ParseDuration(drain.Is)
+	switch {
+	case strings.HasPrefix(drain.Source, byDefault):
+		return atStop + timeText(stopbudget.DefaultDrain) + ", unless you set --drain " + drain.Is
+	case err == nil && length > stopbudget.Drain:
+		return atStop + timeText(stopbudget.Drain)
+	}
+	return ""
+}
+
+func pageAudience(page Value[string]) string {
+	address := page.Is
 	host, port, _ := net.SplitHostPort(address) // the cluster has checked it
+	if host == nodeHost && page.Source == bySet {
+		return fmt.Sprintf("anyone who reaches port %s of a node's own address can read it, without a password", port)
+	}
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		return fmt.Sprintf("anyone who reaches port %s of a node or of a virtual address can read it, without a password", port)
 	}

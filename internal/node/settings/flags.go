@@ -38,8 +38,8 @@ type Flag struct {
 	unset string
 	// resolved, if not nil, replaces text where more than the cluster decides the value.
 	resolved func(View) Value[string]
-	// effect, if not nil, explains a value.
-	effect func(value string) string
+	// effect, if not nil, explains a value, or returns "".
+	effect func(Value[string]) string
 }
 
 // Flags are all settings, in the order in which they are shown.
@@ -54,7 +54,7 @@ var Flags = []Flag{{
 	filed: Node.ownDrain,
 	read:  readDrain,
 	named: func(c state.SetCommand) bool { return c.Drain != nil },
-	text:  drainText, resolved: View.drain, unset: off,
+	text:  drainText, resolved: View.drain, unset: off, effect: drainAtStop,
 }, {
 	Name: "check", Usage: "prefer a node on which this `URL` of the loopback passes", unset: off,
 	read:  func(c *state.SetCommand, text string) error { c.Check = unlessOff(text); return nil },
@@ -72,7 +72,7 @@ var Flags = []Flag{{
 	named: func(c state.SetCommand) bool { return c.NoKnock != nil },
 	text:  knockText, resolved: View.knock,
 }, {
-	Name: "status-page", Usage: "serve the status page and the metrics at `HOST:PORT`", unset: off,
+	Name: "status-page", Usage: "serve the status page and the metrics at `HOST:PORT`; node:PORT is each node's own address", unset: off,
 	filed:  func(n Node) config.Pos { return n.Page().line },
 	read:   func(c *state.SetCommand, text string) error { c.StatusPage = unlessOff(text); return nil },
 	named:  func(c state.SetCommand) bool { return c.StatusPage != nil },
@@ -84,7 +84,7 @@ var Flags = []Flag{{
 	read:  readCloud,
 	named: func(c state.SetCommand) bool { return c.Cloud != nil },
 	text:  func(s state.Settings) string { return s.Cloud },
-	effect: func(string) string {
+	effect: func(Value[string]) string {
 		return "a database or other single writer also needs fencing fast or --require, and a register (docs/cloud/README.md)"
 	},
 }}

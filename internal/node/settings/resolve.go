@@ -1,8 +1,10 @@
 package settings
 
 import (
+	"net"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -48,7 +50,24 @@ func (n Node) NoKnock() Value[bool] {
 	return resolve(n.File.Written["raft/knock"], n.File.Raft.Knock == off, n.Cluster.NoKnock, false)
 }
 
-// Page returns where the node serves the status page, or "".
+// nodeHost stands for each node's own address in the cluster's setting of the status page.
+const nodeHost = "node"
+
+// PageAt returns the HOST:PORT at which the node serves the status page, or "". advertised is the node's HOST:PORT.
+func (n Node) PageAt(advertised string) string {
+	page := n.Page()
+	port, onOwnAddress := strings.CutPrefix(page.Is, nodeHost+":")
+	if !onOwnAddress || page.Source != bySet {
+		return page.Is
+	}
+	host, _, err := net.SplitHostPort(advertised)
+	if err != nil || host == "" {
+		return "" // an empty host would open the page on the virtual addresses
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// Page returns the setting of the status page as it was written, or "".
 func (n Node) Page() Value[string] {
 	return resolve(n.File.Written["raft/metrics_listen"], n.File.Raft.MetricsListen, n.Cluster.StatusPage, "")
 }
