@@ -27,7 +27,15 @@ func (d *Daemon) openServices() {
 	d.clientPath = &clientpath.Watcher{Config: clientpath.Config{
 		Host: d.env.Inspector, Cluster: d.node, Log: d.log,
 		Self: d.node.Self().NodeID, OtherLANs: d.member.Address.OtherLANs, Cards: d.surveyCards,
+		Reports: d.pathReports, IsOwn: func(address string) bool { return advertise.Local(d.env.Addresses, address) },
 	}}
+}
+
+func (d *Daemon) pathReports() (all []clientpath.Report) {
+	for _, h := range d.runners.Seen() {
+		all = append(all, h.Path)
+	}
+	return all
 }
 
 func (d *Daemon) ownsAddresses() bool {

@@ -16,6 +16,7 @@ import (
 func findPathProblems(found *verdict.List, s *state.State, reports map[string]health.Seen) {
 	live := slices.DeleteFunc(s.SortedNodes(), func(n state.NodeRecord) bool { return !alive(reports[n.ID]) })
 	findDifferentLANs(found, s, live, reports)
+	findDetours(found, s, live, reports)
 	findSplitVotes(found, s, reports)
 	for _, n := range live {
 		h := reports[n.ID]

@@ -102,6 +102,7 @@ var (
 	noStandby         = kind("no-standby", degraded, 0, "")
 	noReserve         = kind("no-reserve", degraded, 0, "", noOwner, noneEligible, noStandby, serviceDown, ownerServiceDown, portClosed, ownerPortClosed)
 	DifferentLANs     = kind("different-lans", degraded, 0, "").warns("heartbeat")
+	NotAtAdvertised   = kind("not-at-advertised", degraded, 0, "").warns("heartbeat")
 	guardOff          = kind("guard-off", degraded, 0, `remove "guard off" from the file of NODE, and restart its daemon`)
 	configNotInForce  = kind("config-not-in-force", degraded, 0, "fix the cause, then run raftvip reload on NODE")
 	OnlyInFile        = kind("address-only-in-file", degraded, 0, settleFile, configNotInForce).warns("config")

@@ -1,5 +1,5 @@
 // Package clientpath finds signs that clients would not reach a service on this node: a wrong listening address,
-// a missing default route, packet loss, or a peer that uses another LAN.
+// a missing default route, packet loss, a peer that uses another LAN, or one that is not reached where it advertises.
 // It sends no probe. Each sign is a guess, so it is only reported.
 package clientpath
 
@@ -29,6 +29,10 @@ type Report struct {
 	// Unadvertised is the address of OtherLANs in a pair. 0.7.0 sends and reads only this field.
 	Unadvertised netip.Addr   `json:"unadvertised,omitzero"`
 	Cards        cards.Report `json:"cards,omitzero"`
+	Detours      []Detour     `json:"detours,omitempty"`
+	// Untranslated is set if a member has a detour to this node, and NAT cannot be the reason: this node has both the
+	// address of the detour and the advertised one.
+	Untranslated bool `json:"untranslated,omitempty"`
 }
 
 // A DefaultRoute says whether a node has one for an address family.
@@ -52,6 +56,7 @@ type Host interface {
 type Cluster interface {
 	Known() *state.State
 	HeartbeatDatagrams(nodeID string) (sent, answered uint64)
+	Detour(nodeID string) string
 }
 
 // A Config holds the dependencies of a Watcher.
@@ -63,7 +68,10 @@ type Config struct {
 	OtherLANs func(others []state.NodeRecord) []advertise.OtherLAN
 	// Cards judges the layout of the network cards.
 	Cards func(context.Context) cards.Report
-	Log   *slog.Logger
+	// Reports returns the members' newest findings. IsOwn reports whether this machine has the host of a HOST:PORT.
+	Reports func() []Report
+	IsOwn   func(address string) bool
+	Log     *slog.Logger
 }
 
 // A Watcher keeps the Report of one node.
@@ -72,8 +80,9 @@ type Watcher struct {
 	report atomic.Pointer[Report]
 
 	// The other fields belong to Run.
-	meters   map[string]lossMeter // by node ID
-	lastLANs []advertise.OtherLAN
+	meters        map[string]lossMeter   // by node ID
+	detourWatches map[string]detourWatch // by node ID
+	lastLANs      []advertise.OtherLAN
 }
 
 // Report returns the newest findings. The caller must not modify them.
@@ -89,7 +98,10 @@ func (w *Watcher) Run(ctx context.Context) {
 	for wait.Sleep(ctx, wait.UntilAligned(lookEvery)) == nil {
 		s := w.Cluster.Known()
 		lans := w.otherLANs(s)
-		w.report.Store(&Report{Routes: w.routes(s), Losses: w.losses(s), OtherLANs: lans, Unadvertised: unadvertised(s, lans), Cards: w.Cards(ctx)})
+		w.report.Store(&Report{
+			Routes: w.routes(s), Losses: w.losses(s), OtherLANs: lans, Unadvertised: unadvertised(s, lans), Cards: w.Cards(ctx),
+			Detours: w.detours(s), Untranslated: w.untranslated(s),
+		})
 	}
 }
 
