@@ -83,6 +83,11 @@ type Service struct {
 	Unbound string `json:"unbound,omitempty"`
 	// Unnoticed is for how long it was seen to hang or fail before it counted as down.
 	Unnoticed float64 `json:"unnoticed_seconds,omitempty"`
+	// Unseen is set if only a poll has found the service gone. It is the time from the last poll that saw the service
+	// until it counted as down.
+	Unseen float64 `json:"unseen_seconds,omitempty"`
+	// Adopted is set for a new service that already ran when its tracking began.
+	Adopted bool `json:"adopted,omitempty"`
 	// Full is set for a service that does not hang, but whose queue of new connections does not shrink.
 	Full bool `json:"full,omitempty"`
 }
@@ -96,12 +101,16 @@ func (s Service) ShowsAnswers() bool {
 	return s.IsCheck() && !strings.HasPrefix(strings.ToLower(s.Name), "tcp://")
 }
 
+// JustStarted reports whether the service itself is new, and not only its tracking.
+func (s Service) JustStarted() bool { return s.State == ServiceNew && !s.Checking && !s.Adopted }
+
 // Failed reports whether the service is down although nobody has asked for that.
 func (s Service) Failed() bool {
 	return s.State == ServiceDown && slices.Contains([]ServiceCause{ServiceCrashed, ServiceHung, ServiceFailed}, s.Cause)
 }
 
-// AwaitsMove reports whether the service is being stopped on purpose. It then serves until the addresses have left.
+// AwaitsMove reports whether the service is being stopped on purpose. It then serves until the addresses have left,
+// unless only a poll has found it gone.
 func (s Service) AwaitsMove() bool { return s.Cause == ServiceStopped || s.Cause == ServiceShutDown }
 
 // WhatHappened describes the Cause for the history.

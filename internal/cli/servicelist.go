@@ -65,8 +65,10 @@ func (s listedService) stateText() string {
 		return "checking"
 	case s.Error != "":
 		return "down: " + s.Error
-	case s.State == api.ServiceNew:
+	case s.JustStarted():
 		return "up, just started"
+	case s.State == api.ServiceNew:
+		return string(api.ServiceUp)
 	case s.State == api.ServiceDown && s.Cause != "":
 		return "down: " + s.WhatHappened()
 	}

@@ -29,8 +29,10 @@ func serviceText(s api.Service) string {
 		return s.Name + " being checked"
 	case down && s.Cause == api.ServiceHung:
 		return s.Name + " hangs"
-	case s.State == api.ServiceNew:
+	case s.JustStarted():
 		return s.Name + " just started"
+	case s.State == api.ServiceNew:
+		return s.Name + " " + string(api.ServiceUp)
 	}
 	return s.Name + " " + string(s.State)
 }

@@ -78,9 +78,10 @@ func (h GroupReport) justStarted() string {
 // lastWorked is policy.Node.LastWorked. It leaves out the failures that have cost clients nothing.
 func (h GroupReport) lastWorked() (last policy.LastWorked) {
 	for _, s := range h.Services {
-		if s.State == api.ServiceDown && !s.AwaitsMove() {
+		unseen := time.Duration(s.Unseen * float64(time.Second))
+		if stillServes := s.AwaitsMove() && unseen == 0; s.State == api.ServiceDown && !stillServes {
 			f := failureOfService(s)
-			last.Note(f.Effect, s.Since.Add(-f.Unnoticed))
+			last.Note(f.Effect, s.Since.Add(-max(f.Unnoticed, unseen)))
 		}
 	}
 	served := h.ChecksAnswers() && api.AllPass(h.Services)

@@ -78,9 +78,11 @@ func (in *inspector) look(s tracked, listeners []tcpport.Listener) look {
 	}
 	name := s.shown.Name
 	now := signs{len(listeners) > 0, in.signs[name].hasProcesses}
-	if in.looks%standbyEvery == 0 || s.stall.last.suspicious() || in.Owning() {
+	readsProcesses := in.looks%standbyEvery == 0 || s.stall.last.suspicious() || in.Owning()
+	if readsProcesses {
 		l.processes, now.hasProcesses = in.processes(s.answer.Cgroups)
 	}
+	in.notePoll(name, signs{now.listens, now.hasProcesses && readsProcesses})
 	if now != in.signs[name] {
 		in.signs[name] = now
 		in.update(name, func(s *tracked) { s.askBy(time.Now()) })
@@ -89,6 +91,15 @@ func (in *inspector) look(s tracked, listeners []tcpport.Listener) look {
 		return look{}
 	}
 	return l
+}
+
+// notePoll is cheaper than update, which reads the marker.
+func (in *inspector) notePoll(name string, found signs) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if s := in.all[name]; s != nil && !s.marker.IsZero() {
+		s.poll(found, time.Now())
+	}
 }
 
 // processes reads those of a look. The youngest is no master, so the service does not hang while that one runs.

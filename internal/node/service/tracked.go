@@ -51,6 +51,9 @@ type tracked struct {
 	setUp bool
 	err   error
 	stall stall
+	// seenAt is the last poll that saw the service under its marker, or zero. listened is set if one saw its sockets.
+	seenAt   time.Time
+	listened bool
 	// lastRun is for how long the previous marker existed, or zero if there was none.
 	lastRun time.Duration
 	// shown is the state that follows from the rest. Its State is never api.ServiceNew.
@@ -70,10 +73,19 @@ func (t *tracked) see(marker, now time.Time) {
 	if !t.marker.IsZero() {
 		t.lastRun = now.Sub(t.marker)
 	}
-	t.marker, t.stall = marker, stall{}
+	ranUntracked := t.marker.IsZero() && t.shown.Checking && t.answer.settledUp()
+	t.marker, t.stall, t.seenAt, t.listened = marker, stall{}, time.Time{}, false
 	t.askBy(now.Add(askSoon))
 	if !marker.IsZero() {
-		t.err, t.shown.Since = nil, now
+		t.err, t.shown.Since, t.shown.Adopted = nil, now, ranUntracked
+	}
+}
+
+// poll takes what a look has found. The processes of a server that has closed its sockets serve no new client.
+func (t *tracked) poll(found signs, now time.Time) {
+	t.listened = t.listened || found.listens
+	if found.listens || found.hasProcesses && !t.listened {
+		t.seenAt = now
 	}
 }
 
@@ -149,6 +161,9 @@ func (t *tracked) judge(now time.Time) {
 	}
 	if s.State != api.ServiceDown {
 		*s = api.Service{Name: s.Name, State: api.ServiceDown, Since: now, Unnoticed: t.stall.stopped.Seconds()}
+		if markerOutlivedIt := !t.runs() && !t.seenAt.IsZero(); markerOutlivedIt {
+			s.Unseen = now.Sub(t.seenAt).Seconds()
+		}
 	}
 	s.Unbound, s.Starting = t.answer.Unbound, t.cause() == api.ServiceStarting
 	if t.err != nil {
@@ -196,7 +211,7 @@ func describe(s api.Service, now time.Time) api.Service {
 	case s.Checking, now.Sub(s.Since) < NewFor:
 		s.State = api.ServiceNew
 	default:
-		s.Cause, s.Detail, s.Unnoticed = "", "", 0
+		s.Cause, s.Detail, s.Unnoticed, s.Unseen, s.Adopted = "", "", 0, 0, false
 	}
 	s.Since = s.Since.Round(0)
 	return s
