@@ -1,6 +1,9 @@
 package api
 
-import "net/netip"
+import (
+	"net/netip"
+	"time"
+)
 
 // A HealthState says whether clients are served.
 type HealthState string
@@ -24,10 +27,28 @@ var HealthStates = []HealthState{Outage, Unknown, Degraded, Healthy}
 type Health struct {
 	// State is "healthy", "degraded", "unknown" or "outage".
 	State HealthState `json:"state"`
-	// Reason is the worst cause, or says which node serves if there is no cause.
+	// Reason is the worst cause, or describes Maintenance, or says which node serves if there is no cause.
 	Reason string `json:"reason"`
 	// Causes lists all reasons why the state is not "healthy", worst first.
 	Causes []Cause `json:"causes,omitempty"`
+	// Maintenance is set if the state is "degraded" only because nodes are drained. Clients are served then.
+	Maintenance *Maintenance `json:"maintenance,omitempty"`
+}
+
+// Maintenance describes planned work.
+type Maintenance struct {
+	Nodes []DrainedNode `json:"nodes"`
+	// Failover is true if the other nodes would survive the loss of the owner.
+	Failover bool `json:"failover"`
+	// Fix says how to end the maintenance.
+	Fix string `json:"fix"`
+}
+
+// A DrainedNode is a node that an operator has drained in all groups.
+type DrainedNode struct {
+	Name string `json:"name"`
+	// Since is omitted if no running daemon has seen the drain begin.
+	Since time.Time `json:"since,omitzero"`
 }
 
 // String returns the verdict as the first line of a report.
@@ -53,6 +74,8 @@ type Problem struct {
 	Severity Severity `json:"severity"`
 	// Exit is the exit code that the problem gives raftvip status. It is omitted if 0.
 	Exit int `json:"exit_code,omitempty"`
+	// Planned is true if the drain of a node explains the problem.
+	Planned bool `json:"planned,omitempty"`
 	// Node, Groups, Address and Interface are the subject. Each is omitted if it does not apply.
 	Node      string     `json:"node,omitempty"`
 	Groups    []string   `json:"groups,omitempty"`

@@ -72,6 +72,8 @@ type Cluster struct {
 	Voters int    `json:"voters"`
 	// Reachable is the number of voters that answer the leader now. It is omitted if unknown.
 	Reachable int `json:"reachable,omitempty"`
+	// Silent names the other voters, if the leader has named them. Only the verdict reads it.
+	Silent []string `json:"-"`
 	// Tolerates is the number of further voters that can fail without stopping the cluster: every
 	// group keeps a majority of voters that can vote, and a node that can own its addresses. It is
 	// nil if the reachable voters are unknown.
@@ -223,6 +225,8 @@ type Node struct {
 	// Owns lists the groups that the node owns.
 	Owns    []string `json:"owns,omitempty"`
 	Drained bool     `json:"drained"`
+	// DrainedSince is when the node was drained. It is omitted if no running daemon has seen that.
+	DrainedSince time.Time `json:"drained_since,omitzero"`
 	// DrainedIn lists the individual groups in which the node is drained.
 	DrainedIn []string `json:"drained_in,omitempty"`
 	// Alive is true if the node has reported within the last few seconds.
@@ -431,6 +435,8 @@ type Move struct {
 	From   string    `json:"from"`
 	To     string    `json:"to"`
 	Reason string    `json:"reason"`
+	// Cause is the one clause of Reason that names the cause. An older daemon omits it.
+	Cause string `json:"cause,omitempty"`
 	// Gap is the longest and GapLeast the shortest time that clients can have been without service,
 	// as far as the new owner knows. Each is 0 if unknown.
 	Gap      float64 `json:"gap_seconds"`

@@ -71,8 +71,12 @@ func printError(w io.Writer, journal bool, err error) {
 	for line := range strings.SplitSeq(err.Error(), "\n") {
 		say(priorityError, "error: "+display.Line(display.LocalizeTimes(line)))
 	}
-	if hint := hintOf(err); hint != "" {
+	hint := hintOf(err)
+	if hint != "" {
 		say(priorityInfo, "hint: "+display.Text(display.LocalizeTimes(hint)))
+	}
+	if citesManual(err.Error(), hint) {
+		say(priorityInfo, manualNote)
 	}
 }
 

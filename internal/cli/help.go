@@ -17,7 +17,8 @@ const rootHelp = `raftvip keeps virtual IP addresses up on one of several machin
   then:          raftvip status
 
 Where keepalived runs, begin with "raftvip migrate" on its backup instead.
-keepalived's options work without a command, such as -D -f FILE, or -t.`
+keepalived's options work without a command, such as -D -f FILE, or -t.
+Messages cite pages as docs/PAGE. The packages install them in /usr/share/doc/raftvip.`
 
 // Help lists the commands of a group in the order in which they are added, the most used first.
 func init() { cobra.EnableCommandSorting = false }

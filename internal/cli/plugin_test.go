@@ -10,7 +10,7 @@ import (
 
 func TestPluginWithoutPermissionNamesTheGroup(t *testing.T) {
 	var out strings.Builder
-	err := reportAsPlugin(&out, api.Health{}, fs.ErrPermission, false)
+	err := reportAsPlugin(&out, api.Health{}, fs.ErrPermission, false, false)
 	if exitCode(err) != 3 || !strings.Contains(out.String(), "group raftvip") {
 		t.Errorf("got %q and %v", &out, err)
 	}
@@ -28,7 +28,7 @@ func TestReportAsPlugin(t *testing.T) {
 	} {
 		var out strings.Builder
 		code := exitOK
-		if err := reportAsPlugin(&out, api.Health{State: tt.state, Reason: "a | b"}, nil, false); err != nil {
+		if err := reportAsPlugin(&out, api.Health{State: tt.state, Reason: "a | b"}, nil, false, true); err != nil {
 			code = exitCode(err)
 		}
 		if code != want || out.String() != tt.line {

@@ -16,7 +16,7 @@ import (
 )
 
 func statusCommand(g *globals) *cobra.Command {
-	var watch, plugin, verbose bool
+	var watch, plugin, allowMaintenance, verbose bool
 	var only string
 	c := &cobra.Command{
 		Use:   "status",
@@ -25,6 +25,7 @@ func statusCommand(g *globals) *cobra.Command {
 
 The first line is the verdict, with its reason. For monitoring, --check prints only
 that line, and exits like a Nagios plugin: 0 healthy, 1 degraded, 2 outage, 3 unknown.
+With --allow-maintenance, it also exits with 0 while a drain explains every problem.
 
 Without --check, the first exit code that applies is returned:
 
@@ -44,12 +45,15 @@ Without --check, the first exit code that applies is returned:
 			if watch && plugin {
 				return usageError{errors.New("--check and --watch cannot be combined")}
 			}
+			if allowMaintenance && !plugin {
+				return usageError{errors.New("--allow-maintenance needs --check")}
+			}
 			if watch {
 				return watcher{g.client(), only, g.json, verbose}.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}
 			st, err := askStatus(cmd, g, only)
 			if plugin {
-				return reportAsPlugin(cmd.OutOrStdout(), st.Health, err, g.json)
+				return reportAsPlugin(cmd.OutOrStdout(), st.Health, err, g.json, allowMaintenance)
 			}
 			if err != nil {
 				return err
@@ -63,7 +67,8 @@ Without --check, the first exit code that applies is returned:
 	g.jsonFlag(c)
 	c.Flags().BoolVar(&watch, "watch", false, "show a live view with the latest moves; in a pipe or with --json, print the status every second")
 	c.Flags().BoolVar(&plugin, "check", false, "print one line and exit with 0, 1, 2 or 3, as a monitoring plugin does")
-	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "also show each address, the promise of a pair, the hooks, the guard and the configuration file")
+	c.Flags().BoolVar(&allowMaintenance, "allow-maintenance", false, "with --check, exit with 0 while clients are served and a drain explains every problem")
+	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "also show each address, the whole reason of the last move, the promise of a pair, the hooks, the guard and the configuration file")
 	groupFlag(c, &only)
 	return c
 }
@@ -116,7 +121,7 @@ var pluginResults = map[api.HealthState]struct {
 
 // reportAsPlugin is status --check. failure is the error of the status request. It goes to w too,
 // because a monitoring system reads only standard output.
-func reportAsPlugin(w io.Writer, health api.Health, failure error, asJSON bool) error {
+func reportAsPlugin(w io.Writer, health api.Health, failure error, asJSON, allowMaintenance bool) error {
 	if failure != nil {
 		health = api.Health{State: api.Unknown, Reason: display.Line(failure.Error())}
 	}
@@ -124,6 +129,9 @@ func reportAsPlugin(w io.Writer, health api.Health, failure error, asJSON bool) 
 		health.Reason += "; " + api.HintNoAccess
 	}
 	result := pluginResults[health.State]
+	if allowMaintenance && health.Maintenance != nil {
+		result = pluginResults[api.Healthy]
+	}
 	if !asJSON {
 		// A bar would start the performance data.
 		fmt.Fprintf(w, "RAFTVIP %s - %s\n", result.word, strings.ReplaceAll(health.String(), "|", "/"))

@@ -20,7 +20,7 @@ func printStatus(w io.Writer, st api.Status, asJSON, verbose bool) error {
 		return printJSON(w, st)
 	}
 	st = withVRRPMaster(withoutRepeatedFindings(st))
-	printProblems(w, st)
+	printProblems(w, st, verbose)
 	if verdict.FormerMember(&st) {
 		return nil
 	}
@@ -33,11 +33,20 @@ func printStatus(w io.Writer, st api.Status, asJSON, verbose bool) error {
 	return nil
 }
 
-// printProblems writes the verdict, and each further problem and fix once.
-func printProblems(w io.Writer, st api.Status) {
+// printProblems writes the verdict, and each further problem and fix once. What the verdict calls maintenance
+// needs no action, so only verbose lists it.
+func printProblems(w io.Writer, st api.Status, verbose bool) {
 	fmt.Fprintln(w, st.Health)
 	var fixes []string
+	maintenance := st.Health.Maintenance
+	if maintenance != nil {
+		fmt.Fprintln(w, "hint:", maintenance.Fix)
+		fixes = append(fixes, maintenance.Fix)
+	}
 	for _, p := range st.Problems {
+		if maintenance != nil && p.Planned && !verbose {
+			continue
+		}
 		// A pair without a node says what that means.
 		implied := st.Tiebreak != nil && st.Tiebreak.Away != nil && verdict.NoLeader.In([]api.Problem{p})
 		if !implied && !strings.Contains(st.Health.Reason, p.Text) {
@@ -48,6 +57,7 @@ func printProblems(w io.Writer, st api.Status) {
 			fixes = append(fixes, p.Fix)
 		}
 	}
+	printManualNote(w, st.Warnings...)
 }
 
 // printSummary writes the nodes, and of the details only what is unusual.
@@ -83,12 +93,12 @@ func printSummary(w io.Writer, st api.Status) {
 	fmt.Fprintln(w, "details   raftvip status --verbose")
 }
 
-// pastReason keeps the reason of a move, such as "service haproxy is down on lb2", from reading as the present.
+// pastReason returns the cause of a move. It keeps one such as "service haproxy is down on lb2" from reading as the present.
 func pastReason(reason string) string {
 	if cause.Of(reason) == cause.First {
-		return display.Line(reason)
+		return display.Line(cause.Brief(reason))
 	}
-	return "at that move: " + display.Line(reason)
+	return "at that move: " + display.Line(cause.Brief(reason))
 }
 
 // wrapValue breaks the text after a label between words, so that the summary stays within 80 columns.
@@ -326,6 +336,9 @@ func printNodes(w io.Writer, st api.Status) {
 		}
 		if pair != nil && pair.Away != nil && pair.Away.Name == n.Name {
 			row[3] = awayState(*pair.Away, n)
+		}
+		if n.Drained && !n.Owner && row[3] != "drained" {
+			row[3] += "; drained"
 		}
 		if priorities {
 			row = append(row, dash(n.Arithmetic))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -91,12 +92,15 @@ func (srv *Server) drain(ctx context.Context, in api.DrainRequest) (api.Done, er
 		}
 		in.Group, groups, shown, where = t.Name, []GroupView{t}, []GroupView{t}, " in group "+t.Name
 	}
+	before := srv.Node.State()
 	n, err := srv.setDrained(ctx, in, groups)
 	switch {
 	case err != nil:
 		return api.Done{}, err
 	case in.Drained:
 		return srv.awaitVacated(ctx, n, groups, where)
+	case !hasDrain(before, n, in.Group):
+		return nothingToUndrain(before, n.Name, where), nil
 	}
 	return api.Done{Message: srv.undrainedText(n, shown, where)}, nil
 }
@@ -119,7 +123,34 @@ func (srv *Server) setDrained(ctx context.Context, in api.DrainRequest, groups [
 			return n, err
 		}
 	}
-	return n, srv.Node.Apply(ctx, state.Command{Drain: &state.DrainCommand{NodeID: n.ID, Group: in.Group, Drained: in.Drained}})
+	err := srv.Node.Apply(ctx, state.Command{Drain: &state.DrainCommand{NodeID: n.ID, Group: in.Group, Drained: in.Drained}})
+	if begins := in.Drained && in.Group == "" && !n.Drained; begins && err == nil {
+		srv.drains.note(n.ID, time.Now())
+	}
+	return n, err
+}
+
+// hasDrain reports whether a node is drained in the named group, or in any group if that is "".
+func hasDrain(s *state.State, n state.NodeRecord, group string) bool {
+	return n.Drained || slices.ContainsFunc(s.DrainedIn(n), func(name string) bool { return group == "" || name == group })
+}
+
+// nothingToUndrain answers the undrain of a node that is not drained. The operator has probably meant another one.
+func nothingToUndrain(s *state.State, name, where string) api.Done {
+	done := api.Done{Message: name + " is not drained" + where + "; nothing was changed"}
+	for _, n := range s.SortedNodes() {
+		if hasDrain(s, n, "") {
+			done.Warnings = append(done.Warnings, fmt.Sprintf("%s is still drained%s; to end that, run: raftvip undrain %[1]s", n.Name, inGroups(s.DrainedIn(n))))
+		}
+	}
+	return done
+}
+
+func inGroups(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return " in " + owner.ListOf(names)
 }
 
 // awaitSuccessor refuses to drain a node unless another one can take over at once. A node that has just died

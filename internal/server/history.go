@@ -56,7 +56,7 @@ func apiMove(m state.Move) api.Move {
 	facts := cause.Parse(m.Reason)
 	marks := func(c cause.Cause) bool { return m.Loss && facts.Cause == c }
 	return api.Move{
-		Seq: m.Seq, At: m.At, Group: m.Group, Term: m.Term, From: m.From, To: m.To, Reason: m.Reason,
+		Seq: m.Seq, At: m.At, Group: m.Group, Term: m.Term, From: m.From, To: m.To, Reason: m.Reason, Cause: cause.Brief(m.Reason),
 		Gap: m.Gap.Seconds(), GapLeast: m.GapLeast.Seconds(), Loss: m.Loss, Outage: marks(cause.Outage), VRRP: marks(cause.VRRP), Overlap: marks(cause.Overlap),
 		Failing: facts.Delays[cause.Failing].Seconds(), Hooks: facts.Delays[cause.Hooks].Seconds(), Delivery: facts.Delays[cause.Delivery].Seconds(),
 	}

@@ -135,7 +135,10 @@ func (srv *Server) undrainAlone(in api.DrainRequest) (api.Done, bool) {
 	if peer == nil || in.Drained || !srv.namesWholeSelf(in) {
 		return api.Done{}, false
 	}
-	srv.Tiebreaker.IgnoreDrain(true)
+	srv.Tiebreaker.IgnoreDrain(true) // the peer may have a drain that this node has missed
+	if s := srv.Node.Known(); !hasDrain(s, s.Nodes[self.NodeID], "") {
+		return nothingToUndrain(s, self.Name, ""), true
+	}
 	return api.Done{Message: self.Name + " may own addresses again; until " + peer.Name + " is back or replaced, a restart of the daemon drains it again"}, true
 }
 

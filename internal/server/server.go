@@ -137,6 +137,7 @@ type Server struct {
 	changes  changeWatches
 	asking   leaderLimits
 	outages  outage.Log
+	drains   drainTimes
 	changing wait.Mutex // serialises requests that change or may silence the addresses
 	probing  sync.Mutex // one network probe at a time, to bound what a member can request
 	// observing is a semaphore for the running observations.

@@ -80,7 +80,26 @@ func (srv *Server) status(viewOf func(GroupView) ownershipView, ask func() map[s
 	srv.addHeartbeatPaths(st.Nodes)
 	st.Cluster.Tolerates = srv.tolerates(st, seen.silent)
 	srv.judge(&st)
+	forgetChecksOfAbsent(&st)
 	return st
+}
+
+// forgetChecksOfAbsent removes what the silent and the stopped nodes reported last, which would pass for their present state.
+func forgetChecksOfAbsent(st *api.Status) {
+	for i, n := range st.Nodes {
+		t := st.Tiebreak
+		isOff := t != nil && t.Away != nil && t.Away.Name == n.Name && !t.Away.Runs
+		if n.Alive && !isOff {
+			continue
+		}
+		n.Checks, n.Arithmetic, n.Services, n.Ports = nil, "", nil, nil
+		st.Nodes[i] = n
+		for _, g := range st.Groups {
+			if k := slices.IndexFunc(g.Nodes, func(in api.GroupNode) bool { return in.Name == n.Name }); k >= 0 {
+				g.Nodes[k].Arithmetic, g.Nodes[k].Services, g.Nodes[k].Ports = "", nil, nil
+			}
+		}
+	}
 }
 
 // probeSilent checks which members without a recent report still answer. Reports go through the
@@ -95,7 +114,7 @@ func (srv *Server) probeSilent(ctx context.Context) map[string]bool {
 func (srv *Server) clusterStatus(s *state.State, standing group.Standing, seen ownershipView) api.Cluster {
 	c := api.Cluster{
 		ID: srv.Node.Self().ClusterID, Term: standing.Term, Version: s.Version,
-		HeartbeatTimeout: s.Heartbeat.Current.Seconds(), Reachable: seen.reachable, Epoch: s.Epoch.Number, FeatureLevel: s.FeatureLevel(),
+		HeartbeatTimeout: s.Heartbeat.Current.Seconds(), Reachable: seen.reachable, Silent: seen.silent, Epoch: s.Epoch.Number, FeatureLevel: s.FeatureLevel(),
 		Heartbeat: explainHeartbeat(s, srv.Node.Reports()),
 	}
 	if standing.LeaderID != "" {
@@ -241,12 +260,14 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 			owns[g.Owner] = append(owns[g.Owner], g.Name)
 		}
 	}
+	drainTimes := srv.DrainTimes()
 	var out []api.Node
 	for _, n := range s.SortedNodes() {
 		h := reports[n.ID]
 		v := api.Node{
 			Name: n.Name, ID: n.ID, Address: n.Address, Role: string(cluster.SuffrageNone),
-			Leader: n.ID == standing.LeaderID, Owner: len(owns[n.Name]) > 0, Owns: owns[n.Name], Drained: n.Drained, DrainedIn: s.DrainedIn(n),
+			Leader: n.ID == standing.LeaderID, Owner: len(owns[n.Name]) > 0, Owns: owns[n.Name],
+			Drained: n.Drained, DrainedSince: drainTimes[n.ID], DrainedIn: s.DrainedIn(n),
 			ReportAge: -1, Priority: h.Check.Priority, Checks: h.Check.Instances,
 			ClockOffset: h.Offset.Seconds(), Drift: h.Drift, ConfigError: h.ConfigError, Program: h.Program, Guard: display.Clean(h.Guard),
 			Dropping:  h.Dropping,

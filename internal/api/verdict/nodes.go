@@ -62,7 +62,7 @@ func members(j *judge) {
 		}
 		for _, in := range n.Checks {
 			for _, t := range in.Terms {
-				if t.Stale != "" {
+				if t.Stale != "" && n.Alive {
 					j.Add(checkStale, n.Name, "%s: %s %s %s; its last result still applies", n.Name, t.Kind, t.Name, t.Stale)
 				}
 			}

@@ -25,16 +25,20 @@ func tiebreak(j *judge) {
 		k = tiebreakWarning
 	}
 	for i, p := range j.Tiebreak.Problems {
-		if aboutPeer := i == 0 && j.peerAway(); aboutPeer && j.Tiebreak.Away.Unreplaced {
+		aboutPeer := i == 0 && j.peerAway()
+		if aboutPeer && j.Tiebreak.Away.Unreplaced {
 			j.Add(ownerUnreplaced, "", "%s", p.What).Fix = p.Fix
 			continue
 		}
-		j.Add(k, "", "%s", p.What).Fix = p.Fix
+		added := j.Add(k, "", "%s", p.What)
+		added.Fix, added.Planned = p.Fix, aboutPeer && j.drainedPeerIsOff()
 	}
 }
 
 // peerAway reports whether a pair lacks a node. The tie-breaker's problem then says all that follows from it.
 func (j *judge) peerAway() bool { return j.Tiebreak != nil && j.Tiebreak.Away != nil }
+
+func votes(n api.Node) bool { return n.Role == "voter" || n.Role == "witness" }
 
 func voters(j *judge) {
 	c := j.Cluster
@@ -43,15 +47,14 @@ func voters(j *judge) {
 	}
 	var lost []string
 	for _, n := range j.Nodes {
-		votes := n.Role == "voter" || n.Role == "witness"
 		k, age := memberSilent, display.Duration(seconds(n.ReportAge).Round(100*time.Millisecond))
-		if votes && !n.Alive {
+		if votes(n) && !n.Alive {
 			k, lost = voterSilent, append(lost, n.Name+" is silent")
-		} else if votes && n.DiskFault != "" {
+		} else if votes(n) && n.DiskFault != "" {
 			lost = append(lost, n.Name+" cannot write to its disk")
 		}
 		switch {
-		case n.Alive, n.ReportAge < 0 && !votes:
+		case n.Alive, n.ReportAge < 0 && !votes(n):
 		case n.ReportAge < 0:
 			j.Add(k, n.Name, "%s has not reported to the leader yet", n.Name)
 		case n.Answers:
@@ -71,13 +74,13 @@ func voters(j *judge) {
 	why := strings.Join(lost, ", ")
 	if 0 < c.Reachable && c.Reachable < c.Voters {
 		answer := fmt.Sprintf("%d of %d voters answer", c.Reachable, c.Voters)
-		j.Add(votersMissing, "", "%s; further failures tolerated: %d", answer, tolerates)
+		j.Add(votersMissing, "", "%s; further failures tolerated: %d", answer, tolerates).Planned = j.onlyDrainedVotersLost()
 		why = cmp.Or(why, answer)
 	}
 	switch {
 	case tolerates > 0:
 	case why != "":
-		j.Add(lastMajority, "", "the cluster survives no further loss: %s", why)
+		j.Add(lastMajority, "", "the cluster survives no further loss: %s", why).Planned = j.onlyDrainedVotersLost()
 	case c.Voters == 1:
 		j.judgeOnlyVoter()
 	case c.Voters == 2 && j.Tiebreak == nil:
@@ -115,12 +118,15 @@ func standbys(j *judge) {
 			continue
 		}
 		var unfit []string
-		others := 0
+		others, drained := 0, 0
 		for _, n := range g.Nodes {
 			if n.Name == g.Owner || j.member(n.Name).Role == "witness" {
 				continue
 			}
 			others++
+			if inMaintenance(j.member(n.Name)) {
+				drained++
+			}
 			if why := j.unfit(g, n); why != "" {
 				unfit = append(unfit, why)
 			}
@@ -128,7 +134,7 @@ func standbys(j *judge) {
 		if len(unfit) == others && j.Cluster.Voters > 1 {
 			why := cmp.Or(strings.Join(unfit, "; "), "the other members are witnesses")
 			p := j.Add(noStandby, "", "no healthy node can take over from %s: %s", g.Owner, why)
-			p.Groups, p.Fix = []string{g.Name}, j.undrainFix(g)
+			p.Groups, p.Fix, p.Planned = []string{g.Name}, j.undrainFix(g), others > 0 && drained == others
 		}
 	}
 }
@@ -137,7 +143,7 @@ func standbys(j *judge) {
 func (j *judge) undrainFix(g api.Group) string {
 	for _, n := range j.Nodes {
 		if n.Drained || slices.Contains(n.DrainedIn, g.Name) {
-			return "when its maintenance is over, run: raftvip undrain " + n.Name
+			return undrainAdvice(n.Name)
 		}
 	}
 	return ""

@@ -46,6 +46,7 @@ func Judge(st *api.Status, now time.Time, found List) {
 		rule(&j)
 	}
 	nextSteps(&j)
+	markPlanned(&j)
 	slices.SortStableFunc(j.List, func(a, b api.Problem) int { return slices.Index(codes, a.Code) - slices.Index(codes, b.Code) })
 	st.Problems = []api.Problem{}
 	byCode := make(map[string][]api.Problem)
@@ -64,6 +65,7 @@ func Judge(st *api.Status, now time.Time, found List) {
 			st.Problems = append(st.Problems, p)
 		}
 	}
+	slices.SortStableFunc(st.Problems, faultsFirst)
 	summarize(st)
 }
 
@@ -102,10 +104,14 @@ func summarize(st *api.Status) {
 			causes = append(causes, api.Cause{State: api.HealthState(p.Severity), Reason: p.Text})
 		}
 	}
+	j := judge{Status: st}
 	if len(causes) == 0 {
-		st.Health = api.Health{State: api.Healthy, Reason: (&judge{Status: st}).serving()}
-	} else {
-		st.Health = api.Health{State: causes[0].State, Reason: causes[0].Reason, Causes: causes}
+		st.Health = api.Health{State: api.Healthy, Reason: j.serving()}
+		return
+	}
+	st.Health = api.Health{State: causes[0].State, Reason: causes[0].Reason, Causes: causes, Maintenance: maintenanceIn(st)}
+	if m := st.Health.Maintenance; m != nil {
+		st.Health.Reason = j.describeMaintenance(m)
 	}
 }
 

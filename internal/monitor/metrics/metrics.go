@@ -66,9 +66,11 @@ func counter(name, help string, labels ...string) family {
 // and addresses are those of the configuration. No label is called "instance", which Prometheus
 // gives to the target.
 var (
-	buildInfo  = gauge("build_info", "Always 1; the labels give the versions of raftvip and Go.", "version", "go")
-	logDropped = counter("log_dropped_lines_total", "Log lines that were dropped, because standard error was not read in time.")
-	health     = gauge("health", "1 for the state that the first line of raftvip status shows, and 0 for the others.", "state")
+	buildInfo   = gauge("build_info", "Always 1; the labels give the versions of raftvip and Go.", "version", "go")
+	logDropped  = counter("log_dropped_lines_total", "Log lines that were dropped, because standard error was not read in time.")
+	health      = gauge("health", "1 for the state that the first line of raftvip status shows, and 0 for the others.", "state")
+	maintenance = gauge("maintenance", "1 while this node is degraded only because members are drained, and clients are served.")
+	nodeInfo    = gauge("node_info", "Always 1; the label gives this node's name as a member.", "member")
 
 	clusterLeader    = gauge("cluster_has_leader", "1 if this node knows a leader.")
 	clusterVoters    = gauge("cluster_voters", "Number of voters in the cluster.")
@@ -218,6 +220,7 @@ func putNode(put putter, st api.Status) {
 	for _, state := range api.HealthStates {
 		put(health, truth(st.Health.State == state), string(state))
 	}
+	put(maintenance, truth(st.Health.Maintenance != nil))
 	put(guardInfo, 1, st.Guard.Kind)
 	put(guardLateness, st.Guard.Lateness)
 	put(guardDrops, float64(st.Guard.Dropped))
@@ -245,6 +248,7 @@ func putNode(put putter, st api.Status) {
 }
 
 func putCluster(put putter, st api.Status) {
+	put(nodeInfo, 1, st.Node.Name)
 	put(clusterLeader, truth(st.Cluster.Leader != ""))
 	put(clusterVoters, float64(st.Cluster.Voters))
 	put(clusterVersion, float64(st.Cluster.Version))

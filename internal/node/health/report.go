@@ -88,6 +88,8 @@ type NodeReport struct {
 	MasterHooks []api.MasterHook    `json:"master_hooks,omitempty"`
 	Connections api.Connections     `json:"connections,omitzero"`
 	Certificate pki.Expiry          `json:"certificate,omitzero"`
+	// DrainTimes says when the drained nodes were drained, by node ID, as far as this node knows.
+	DrainTimes map[string]time.Time `json:"drain_times,omitempty"`
 	// Path has the signs that clients would not reach the node.
 	Path clientpath.Report `json:"path,omitzero"`
 }

@@ -18,7 +18,7 @@ const el = (name, attributes, ...children) => fill(document.createElement(name),
 const svg = (name, attributes, ...children) => fill(document.createElementNS("http://www.w3.org/2000/svg", name), attributes, children);
 
 // patch gives parent these children and touches only what differs. Replacing them all would
-// take away a selection, and a screen reader's position, every second.
+// take away a selection, and a screen reader's position, every second. Details that the reader has opened stay open.
 function patch(parent, children) {
   children.forEach((next, i) => {
     const old = parent.childNodes[i];
@@ -26,7 +26,7 @@ function patch(parent, children) {
     else if (old.isEqualNode(next)) return;
     else if (old.nodeName !== next.nodeName || next.nodeType === Node.TEXT_NODE) old.replaceWith(next);
     else {
-      for (const name of old.getAttributeNames()) if (!next.hasAttribute(name)) old.removeAttribute(name);
+      for (const name of old.getAttributeNames()) if (!next.hasAttribute(name) && name !== "open") old.removeAttribute(name);
       for (const { name, value } of next.attributes) old.setAttribute(name, value);
       patch(old, [...next.childNodes]);
     }
@@ -84,9 +84,18 @@ function showTiebreak(st) {
   if (t) setText("tiebreak", `Tie-breaker ${t.setting}${t.holder ? ` (${t.holder} holds the third vote)` : ""}: ${promiseText(st)}`);
 }
 
+// inOutage reports whether an outage concerns an address. A problem names its address, or else its groups, or concerns all.
+function inOutage(a, group) {
+  const concerns = (p) => (p.address ? p.address === a.prefix.split("/")[0] : !p.groups || p.groups.includes(group));
+  return (latest.status.problems ?? []).some((p) => p.severity === "outage" && concerns(p));
+}
+
 // addressCard leads with the addresses. server says who answers for an address, and how well.
-function addressCard(addresses, server, note, rows) {
-  const addressRow = (a) => row(el("code", {}, a.prefix), ...(a.problem ? [a.problem, "bad"] : server(a)));
+function addressCard(addresses, server, note, rows, group) {
+  const addressRow = (a) => {
+    const [text, health] = a.problem ? [a.problem, "bad"] : server(a);
+    return row(el("code", {}, a.prefix), ...(health !== "bad" && inOutage(a, group) ? ["outage " + text, "bad"] : [text, health]));
+  };
   return el("article", { class: "card" },
     el("ul", { class: "rows addresses" }, addresses?.map(addressRow) ?? row("No virtual address")),
     el("p", { class: "soft" }, localTimes(note)),
@@ -102,9 +111,10 @@ function groupCard(g, st) {
   const several = st.groups.length > 1;
   const server = (a) => otherMaster(a.instance, st) ??
     (g.owner ? ["on " + g.owner + (a.state === "present" ? ", interface " + a.link : ""), ""] : [g.owner_unknown ? "no owner known" : "not served", "bad"]);
-  return addressCard(g.addresses, server, (several ? `Group ${g.name} · ` : "") + g.why.replace(/^at /, "At "), [
+  const why = g.takeover ? `Since ${clock(g.takeover.at)}. Cause of that move: ${g.takeover.cause}` : g.why.replace(/^at /, "At ");
+  return addressCard(g.addresses, server, (several ? `Group ${g.name} · ` : "") + why, [
     several && (g.nodes ?? []).map((n) => (n.eligible ? row("Priority of " + n.name, n.arithmetic ?? String(n.priority)) : n.unselected ? row(n.name, "not selected", "soft") : row(n.name, n.why, "warn"))),
-  ]);
+  ], g.name);
 }
 
 function routerCard(v, st) {
@@ -130,7 +140,7 @@ function serviceRow(s) {
   if (s.state === "down") return row(name, s.detail ?? DOWN[s.cause] ?? s.cause ?? s.error ?? "down", "bad");
   if (s.checking) return row(name, "no result yet", "warn");
   if (s.full) return row(name, "accepts no new connections", "warn");
-  return row(name, url ? "passes" : s.state === "new" ? "just started" : "up", "good");
+  return row(name, url ? "passes" : s.state === "new" && !s.adopted ? "just started" : "up", "good");
 }
 
 function portRow(p) {
@@ -151,8 +161,11 @@ function connectionsRow(c) {
   return row("Connections", `${c.draining} draining${until}, ${c.finished} finished, ${c.reset} reset, ${c.tickled} tickled`, c.draining ? "warn" : "soft");
 }
 
-function nodeState(n) {
-  if (!n.alive) return ["silent", "bad"];
+// isOff also holds for the missing node of a pair, whose last report may be only a moment old.
+const isOff = (n, { tiebreak }) => !n.alive || (tiebreak?.away?.name === n.name && !tiebreak.away.runs);
+
+function nodeState(n, st) {
+  if (isOff(n, st)) return n.drained ? ["drained, silent", "warn"] : ["silent", "bad"];
   const fails = n.services?.some((s) => s.state === "down") || n.ports?.some((p) => p.state === "closed");
   if (fails && !n.drained) return n.owner ? ["owner", "bad"] : ["standby", "warn"];
   if (n.owner) return ["owner", n.checks?.some((i) => i.degraded) ? "warn" : "good"];
@@ -163,11 +176,12 @@ function nodeState(n) {
 
 function nodeCard(n, st) {
   const note = n.address + (n.name === st.node.name ? " · this node" : "");
-  // The checks that a silent node reported last would pass for its present state.
-  if (!n.alive) return card(n.name, nodeState(n), note, [row("Last report", n.report_age_seconds < 0 ? "none" : duration(n.report_age_seconds) + " ago")]);
-  if (n.role === "witness") return card(n.name, nodeState(n), note, [row("Votes, but never owns an address")]);
+  const drained = n.drained_since && row("Drained since", clock(n.drained_since));
+  if (isOff(n, st)) return card(n.name, nodeState(n, st), note, [drained, row("Last report", n.report_age_seconds < 0 ? "none" : duration(n.report_age_seconds) + " ago")]);
+  if (n.role === "witness") return card(n.name, nodeState(n, st), note, [row("Votes, but never owns an address")]);
   const checks = new Map((n.checks ?? []).flatMap((i) => i.terms ?? []).map((t) => [t.kind + " " + t.name, t]));
-  return card(n.name, nodeState(n), note, [
+  return card(n.name, nodeState(n, st), note, [
+    drained,
     !n.eligible && !n.unselected && !n.drained && row("Cannot own", n.why, "warn"),
     n.arithmetic && row("Priority", n.arithmetic),
     (n.services ?? []).map(serviceRow),
@@ -264,6 +278,11 @@ function delayText(m) {
   return sum ? ` (+ up to ${duration(sum)})` : "";
 }
 
+// reasonCell shows the cause, and the whole reason on request.
+function reasonCell({ reason, cause = reason }) {
+  return cause === reason ? localTimes(reason) : el("details", {}, el("summary", {}, localTimes(cause)), localTimes(reason));
+}
+
 function showHistory() {
   const history = latest.history ?? [], now = Date.parse(latest.now);
   if (!history.length) return setSection("timeline", []);
@@ -272,14 +291,14 @@ function showHistory() {
   setSection("timeline", timeline(groups, history, outages.filter(isGap).map(outageSpan), from, now));
   const moved = (m) => ({
     at: Date.parse(m.at), owner: (groups.length > 1 ? m.group + ": " : "") + (m.outage || m.overlap ? m.from : m.loss && !m.vrrp ? "no quorum" : m.to || "nobody"),
-    gap: gapText(m) + delayText(m), long: 1000 * m.gap_least_seconds >= LONG_GAP_MS, reason: m.reason,
+    gap: gapText(m) + delayText(m), long: 1000 * m.gap_least_seconds >= LONG_GAP_MS, reason: m.reason, cause: m.cause,
   });
   const failed = (o) => {
     const { begin, end } = outageSpan(o);
     return { at: begin, owner: "–", gap: isGap(o) ? "about " + duration((end - begin) / 1000) : "–", long: isGap(o), reason: o.reason };
   };
   const rows = [...history.map(moved), ...outages.map(failed)].filter((e) => e.at >= from).sort((a, b) => a.at - b.at).reverse().map((e) => el("tr", {},
-    el("td", {}, clock(e.at)), el("td", {}, e.owner), el("td", { class: e.long ? "bad" : "" }, e.gap), el("td", {}, localTimes(e.reason))));
+    el("td", {}, clock(e.at)), el("td", {}, e.owner), el("td", { class: e.long ? "bad" : "" }, e.gap), el("td", {}, reasonCell(e))));
   patch($("history"), rows.length ? rows : [el("tr", {}, el("td", { colspan: 4 }, "No moves in this period."))]);
 }
 
@@ -293,8 +312,9 @@ function hint({ fix }) {
 const isWarning = (problem) => problem.severity === "warning";
 const problemItem = (problem) => el("li", {}, localTimes(problem.text), hint(problem));
 
-// showVerdict fills the banner. The first of the causes is the reason itself.
-function showVerdict({ state, reason }, causes, live) {
+// showVerdict fills the banner. The first of the causes is the reason itself. Maintenance stands for all of them.
+function showVerdict({ state, reason, maintenance }, problems, live) {
+  const causes = maintenance ? [maintenance] : problems;
   setText("state", state);
   setText("reason", localTimes(reason));
   patch($("fix"), causes.slice(0, 1).flatMap(hint));
