@@ -27,6 +27,9 @@ func migrateCommand(g *globals) *cobra.Command {
 the addresses. Run "raftvip migrate" on the backup first. It prints the command for the
 master. raftvip reads keepalived's file where it is, and changes none of your files.
 
+With three or more machines, add --keep-vrrp on all but the last one. Without it, the
+command keeps VRRP on if it finds a further keepalived, and prints the line for that one.
+
 To go back, run "raftvip migrate --undo" on one machine after the other.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -35,6 +38,8 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 				return usageError{errors.New("migrate sets up the systemd service, and takes no --config, --config-id, --data-dir or --socket")}
 			case undo && (len(args) > 0 || o.KeepName || o.KeepVRRP):
 				return usageError{errors.New("migrate: --undo takes no host, --keep-name or --keep-vrrp")}
+			case o.Finish && (len(args) > 0 || undo || o.KeepName || o.KeepVRRP):
+				return usageError{errors.New("migrate: --finish takes no host, --undo, --keep-name or --keep-vrrp")}
 			case len(args) == 0 && from != tokenFlags{}:
 				return usageError{errors.New("migrate: a token needs the HOST that printed it")}
 			case len(args) > 0:
@@ -58,8 +63,13 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 			if undo {
 				return m.Undo(cmd.Context())
 			}
-			if err = m.Run(cmd.Context()); err == nil && o.Peer != "" && !o.DryRun {
-				reportPair(cmd.Context(), g, m.Out, m.Progress)
+			// After the first signal the command restores a safe state. The second one ends it.
+			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
+			defer stop()
+			context.AfterFunc(ctx, stop)
+			err = m.Run(ctx)
+			if madePair := m.Complete() && (o.Peer != "" || o.Finish); madePair {
+				reportPair(ctx, g, m.Out, m.Progress)
 			}
 			return err
 		},
@@ -71,6 +81,7 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 	c.Flags().BoolVar(&o.Force, "force", false, "go on even if clients will notice a gap, or the pair loses its failover")
 	c.Flags().BoolVar(&o.KeepName, "keep-name", false, "make the old service's name a second name of raftvip.service")
 	c.Flags().BoolVar(&o.KeepVRRP, "keep-vrrp", false, "go on speaking VRRP, because a further machine still runs keepalived")
+	c.Flags().BoolVar(&o.Finish, "finish", false, "turn VRRP off, because no other machine runs keepalived any more")
 	return c
 }
 

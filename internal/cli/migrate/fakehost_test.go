@@ -129,6 +129,13 @@ func (h *fakeHost) LAN(context.Context, *config.Config, *config.Instance, string
 	return h.lan, nil
 }
 
+func (h *fakeHost) HearMaster(ctx context.Context, _ []*config.Instance, _ func(netip.Addr) bool) (netip.Addr, error) {
+	<-ctx.Done()
+	return netip.Addr{}, nil
+}
+
+func (h *fakeHost) Answered(context.Context, string, netip.Addr) (bool, error) { return false, nil }
+
 func (h *fakeHost) ReadRegister(context.Context, *config.Config, string) error { return h.register }
 
 func (h *fakeHost) Check(_ context.Context, c *config.Config) (r check.Report, _ error) {
@@ -232,6 +239,9 @@ func (h *fakeHost) call(_ context.Context, path string, in, out any) error {
 		}
 		return err
 	}
+	if path == api.PathTokens {
+		return nil
+	}
 	if path != api.PathStatus {
 		return fmt.Errorf("unexpected request to %s", path)
 	}
@@ -245,11 +255,14 @@ func (h *fakeHost) status() (st api.Status) {
 	st.Nodes = []api.Node{{ID: "1", Name: "here", Role: "voter", Eligible: true}}
 	st.Groups = []api.Group{{Name: "main", Owner: "here", Addresses: []api.Address{{Prefix: virtualIP, Instance: "V"}}}}
 	if h.paired {
-		st.Nodes = append(st.Nodes, api.Node{ID: "2", Name: "there", Role: "voter", Eligible: true})
+		st.Nodes = append(st.Nodes, api.Node{ID: "2", Name: "there", Role: "voter", Alive: true, Eligible: true})
 		st.Groups[0].Owner = "there"
 	}
 	if h.vrrp {
 		st.VRRP = []api.VirtualRouter{{Instance: "V", AdvertInt: 1, Master: new(api.VRRPMaster)}}
+		if h.paired {
+			st.VRRP[0].Master.Node = "there"
+		}
 	}
 	if h.spoil != nil {
 		h.spoil(&st)

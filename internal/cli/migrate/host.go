@@ -29,6 +29,11 @@ type Host interface {
 	ClosedPorts(c *config.Config, peer string) ([]doctor.Filter, error)
 	// LAN examines the interface of an instance. gateway is a state.Tiebreak.Gateway.
 	LAN(ctx context.Context, c *config.Config, in *config.Instance, gateway string) (LAN, error)
+	// HearMaster returns the first machine that advertises itself as the VRRP master of an instance, and is not
+	// ignored. It returns the zero value when ctx ends.
+	HearMaster(ctx context.Context, instances []*config.Instance, ignore func(netip.Addr) bool) (netip.Addr, error)
+	// Answered reports whether another machine answers for an address on an interface.
+	Answered(ctx context.Context, link string, addr netip.Addr) (bool, error)
 	// ReadRegister tests whether this machine can read a register.
 	ReadRegister(ctx context.Context, c *config.Config, location string) error
 }

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,9 @@ type invitation struct {
 	digest string
 	// barred has the numbers of the instances that the cluster cannot take over; see numberOf.
 	barred []string
+	// masters are the VRRP masters outside the cluster that the inviting machine has heard. Older releases take them
+	// for the numbers of no instance.
+	masters []netip.Addr
 	// naming comes last in the text, where older releases take it for the number of no instance.
 	naming naming
 }
@@ -35,11 +39,20 @@ func parseInvitation(text string) (in invitation) {
 	if names, rest, found := strings.Cut(parts[len(parts)-1], namingMark); found && len(in.barred) > 0 {
 		in.naming, in.barred = naming{names, rest}, in.barred[:len(in.barred)-1]
 	}
+	for _, part := range in.barred {
+		if master, err := netip.ParseAddr(part); err == nil {
+			in.masters = append(in.masters, master)
+		}
+	}
+	in.barred = slices.DeleteFunc(in.barred, func(part string) bool { return strings.ContainsAny(part, ".:") })
 	return in
 }
 
 func (in invitation) String() string {
 	parts := append([]string{in.token, in.digest}, in.barred...)
+	for _, master := range in.masters {
+		parts = append(parts, master.String())
+	}
 	return strings.Join(append(parts, in.naming.names+namingMark+in.naming.rest), invitationMark)
 }
 

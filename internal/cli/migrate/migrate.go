@@ -2,23 +2,28 @@
 //
 // The backup goes first, and becomes a cluster of one node that speaks VRRP. When the master joins,
 // that node preempts it (configfile.StageIn), so keepalived is only ever stopped as a backup, unless
-// a check ties an address to its machine. Every step can be repeated, and an interrupted command
+// a check ties an address to its machine. VRRP goes off only without a sign of a further keepalived,
+// and comes on again if one takes over. Every step can be repeated, and an interrupted command
 // continues when it is run again.
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/pki"
 )
 
 // Options are the operator's choices.
@@ -28,6 +33,8 @@ type Options struct {
 	// Force accepts a gap, and the loss of failover.
 	Force                      bool
 	DryRun, KeepName, KeepVRRP bool
+	// Finish says that no other machine runs keepalived, whatever the file and the last master suggest.
+	Finish bool
 }
 
 // A Migration is one run of "raftvip migrate" on this machine.
@@ -47,15 +54,28 @@ type Migration struct {
 	invited invitation
 	// withOwn and separate say what configfile.MigratedPath has beside keepalived's file.
 	withOwn, separate bool
+	// complete is true when this run has seen that no keepalived remains.
+	complete bool
 }
 
+// Complete reports whether Run has ended the migration of the site.
+func (m *Migration) Complete() bool { return m.complete }
+
 const goOn = `"raftvip doctor" may show the cause; repeat this command to continue, or go back with "raftvip migrate --undo"`
+
+const pasteElsewhere = "paste the line above on a machine that still runs keepalived"
+
+var errInterrupted = errors.New("interrupted")
 
 // Run replaces keepalived.
 func (m *Migration) Run(ctx context.Context) error {
 	m.invited = parseInvitation(m.Token)
 	begun, err := m.resume()
-	if err == nil && !begun {
+	switch {
+	case err != nil:
+	case m.Finish && !m.running(ctx):
+		err = api.WithHint(errors.New("--finish needs a machine on which raftvip has replaced keepalived and runs"), "to begin or continue here, run: raftvip migrate")
+	case !begun:
 		err = m.survey(ctx)
 	}
 	if err != nil {
@@ -78,28 +98,66 @@ func (m *Migration) Run(ctx context.Context) error {
 		if err := m.tryChecks(ctx); err != nil {
 			return err
 		}
+		if err := m.recogniseMaster(); err != nil {
+			return err
+		}
 		m.printPlan()
 	}
 	if m.DryRun {
 		fmt.Fprintln(m.Out, "dry run; nothing was changed")
 		return nil
 	}
-	if err := m.enrol(ctx); err != nil {
+	// An interruption could leave a member that the cluster has admitted without its identity.
+	if err := m.enrol(context.WithoutCancel(ctx)); err != nil {
 		return err
 	}
-	if m.Peer != "" {
+	switch {
+	case ctx.Err() != nil:
+		return api.WithHint(errInterrupted, goOn)
+	case m.Finish:
+		return m.finish(ctx)
+	case m.Peer != "":
 		return m.second(ctx)
 	}
 	// After an earlier swap the cluster may have turned VRRP off, so only this run's swap is rolled back.
 	swaps := m.oldSpeaksVRRP() && !m.running(ctx)
 	switch err := m.first(ctx); {
 	case err == nil:
-		return m.invite(ctx)
+		return api.WithHint(m.proceed(ctx, false), goOn)
 	case swaps:
-		return errors.Join(err, m.restore(ctx)) // the master has no backup meanwhile
+		err = api.WithHint(err, "when the cause is fixed, repeat this command")
+		return errors.Join(m.restore(context.WithoutCancel(ctx)), err) // the master has no backup meanwhile
 	default:
 		return api.WithHint(err, goOn)
 	}
+}
+
+// proceed ends a run on a machine where raftvip is ready.
+func (m *Migration) proceed(ctx context.Context, mayEndVRRP bool) error {
+	complete, err := m.serve(ctx, mayEndVRRP)
+	if err != nil {
+		return err
+	}
+	return m.conclude(ctx, complete)
+}
+
+// serve is settle, and returns when every address is served.
+func (m *Migration) serve(ctx context.Context, mayEndVRRP bool) (complete bool, err error) {
+	if complete, err = m.settle(ctx, mayEndVRRP); err != nil {
+		return false, err
+	}
+	return complete, m.awaitStatus(ctx, "every address is served", served)
+}
+
+// finish turns VRRP off on the operator's word.
+func (m *Migration) finish(ctx context.Context) error {
+	if err := m.awaitVote(ctx); err != nil {
+		return api.WithHint(err, goOn)
+	}
+	if err := m.proceed(ctx, true); err != nil || m.complete {
+		return api.WithHint(err, goOn)
+	}
+	return api.WithHint(errors.New("the migration is not finished"), pasteElsewhere)
 }
 
 // running reports whether raftvip has already taken keepalived's place.
@@ -133,8 +191,18 @@ func (m *Migration) checkOrder() error {
 		return api.WithHint(fmt.Errorf("%s runs with -V, and would leave %s on this machine", m.old.Unit, addr), "remove -V from its options, restart it, and try again")
 	}
 	return state.Refuse(state.CodeSilences,
-		`run "raftvip migrate" on the backup first; if each machine serves some address, --force accepts a gap of some seconds`,
+		`run "raftvip migrate" on the backup first, or where raftvip already runs, and paste the line that it prints; if each machine serves some address, --force accepts a gap of some seconds`,
 		"this machine serves %s, and stopping %s would interrupt that", addr, m.old.Unit)
+}
+
+// recogniseMaster forgets the invitation's masters if this machine is the master. Its VRRP address can be hidden by
+// NAT, or go with keepalived's virtual MAC interface.
+func (m *Migration) recogniseMaster() error {
+	here, elsewhere, err := m.locate()
+	if len(here) > 0 && len(elsewhere) == 0 {
+		m.invited.masters = nil
+	}
+	return err
 }
 
 // enrol writes the configuration and the identity. keepalived is not affected yet.
@@ -150,15 +218,28 @@ func (m *Migration) enrol(ctx context.Context) error {
 	}
 	token := m.invited.token
 	if exists(m.confPath()) {
-		return m.Enrol(ctx, token)
+		return m.withInviterHint(m.Enrol(ctx, token))
 	}
 	if err := write(m.confPath(), m.conf()); err != nil {
 		return err
 	}
 	if err := m.Enrol(ctx, token); err != nil {
-		return errors.Join(err, os.Remove(m.confPath()))
+		return errors.Join(m.withInviterHint(err), os.Remove(m.confPath()))
 	}
 	return nil
+}
+
+// withInviterHint replaces the hints of join, whose "token create" prints a line that does not migrate.
+func (m *Migration) withInviterHint(err error) error {
+	refusal, refused := errors.AsType[*state.Refusal](err)
+	badToken := refused && (refusal.Code == state.CodeWrongToken || refusal.Code == state.CodeExpiredToken)
+	switch renew := fmt.Sprintf(`run "raftvip migrate" on %s, and paste the new line here`, hostOf(m.Peer)); {
+	case badToken, errors.Is(err, cluster.ErrOtherToken):
+		return api.WithHint(err, renew)
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return api.WithHint(err, fmt.Sprintf("if raftvip does not run there, %s; otherwise: %s", renew, api.HintOf(err)))
+	}
+	return err
 }
 
 // swap stops keepalived and starts raftvip.
@@ -189,38 +270,6 @@ func (m *Migration) first(ctx context.Context) error {
 	return m.awaitStatus(ctx, "raftvip is ready to take over", fit, hearsMaster, served)
 }
 
-// invite prints the command for the next machine.
-func (m *Migration) invite(ctx context.Context) error {
-	st, err := m.status(ctx)
-	if err != nil {
-		return err
-	}
-	m.tell(m.roleNotices(st)...)
-	if len(st.VRRP) == 0 {
-		fmt.Fprintln(m.Out, "The migration is complete.")
-		return nil
-	}
-	var token api.Token
-	if err := m.Call(ctx, api.PathToken, api.TokenRequest{TTL: time.Hour, Uses: 1}, &token); err != nil {
-		return err
-	}
-	next, barred := invitation{token: token.Text, digest: digest(m.file), naming: namingOf(m.file)}, barredOn(m.file, append(others(st), self(st)))
-	for _, in := range barred {
-		next.barred = append(next.barred, numberOf(m.file, in))
-	}
-	m.tell(append(pauseNotices(barred, st.Node.Name), visitNotices(self(st))...)...)
-	flags := ""
-	if m.Force && len(m.failoverLosses()) > 0 {
-		flags = " --force"
-	}
-	if m.old.Alias {
-		flags += " --keep-name"
-	}
-	fmt.Fprintf(m.Out, "\nraftvip has replaced %s here, and speaks VRRP. Within 1h, on the next machine:\n\n    echo %s | raftvip migrate %s --token-file -%s\n\n",
-		m.old.Unit, next, st.Node.Address, flags)
-	return nil
-}
-
 // second waits until the cluster has the addresses, and makes this machine a node of it.
 func (m *Migration) second(ctx context.Context) error {
 	swaps := !m.running(ctx)
@@ -228,62 +277,115 @@ func (m *Migration) second(ctx context.Context) error {
 		if err := m.awaitTakeover(ctx); err != nil {
 			return api.WithHint(err, goOn)
 		}
+	} else if misplaced, err := m.misplaced(ctx); err != nil {
+		return err
+	} else if misplaced {
+		return m.refuseLine(ctx)
 	}
 	staying, _, err := m.locate()
 	if err != nil {
 		return api.WithHint(err, goOn)
 	}
-	switch err := m.enter(ctx, swaps); {
+	complete, err := m.enter(ctx, swaps)
+	switch {
 	case err != nil && swaps && slices.ContainsFunc(staying, m.barred):
 		m.step("going back to %s, because no other machine can serve its addresses", m.old.Unit)
-		return errors.Join(err, m.goBack(ctx, false))
+		return errors.Join(err, m.goBack(context.WithoutCancel(ctx), false))
 	case err != nil:
 		return api.WithHint(err, goOn)
-	case m.KeepVRRP:
-		return api.WithHint(m.invite(ctx), goOn)
 	}
+	return api.WithHint(m.conclude(ctx, complete), goOn)
+}
+
+// misplaced reports whether a machine that runs raftvip has got a line for a further machine, and not its own once more.
+// It refuses the line of another cluster.
+func (m *Migration) misplaced(ctx context.Context) (bool, error) {
 	st, err := m.status(ctx)
 	if err != nil {
+		return false, api.WithHint(err, goOn)
+	}
+	var unused []api.Token
+	if err := m.Call(ctx, api.PathTokens, struct{}{}, &unused); err != nil {
+		return false, api.WithHint(err, goOn)
+	}
+	token, err := pki.ParseToken(m.invited.token)
+	stillUnused := err == nil && slices.ContainsFunc(unused, func(t api.Token) bool { return t.ID == token.ID })
+	printedHere := m.Peer == st.Node.Address || m.Peer == hostOf(st.Node.Address) || m.Peer == st.Node.Name
+	if stillUnused || printedHere {
+		return true, nil
+	}
+	if len(st.Nodes) == 1 {
+		return false, api.WithHint(fmt.Errorf("this machine has begun a migration of its own, so it cannot join %s", hostOf(m.Peer)),
+			`run "raftvip migrate --undo" here, and paste the line again`)
+	}
+	return false, nil
+}
+
+// refuseLine answers a misplaced line as "raftvip migrate" would, and fails unless no machine is left.
+func (m *Migration) refuseLine(ctx context.Context) error {
+	m.invited = invitation{}
+	if err := m.proceed(ctx, false); err != nil || m.complete {
 		return api.WithHint(err, goOn)
 	}
-	m.tell(m.roleNotices(st)...)
-	if len(others(st)) > 1 {
-		m.tell(majorityNotice)
-	}
-	fmt.Fprintf(m.Out, "\nThe migration is complete. After an edit of %s, run: raftvip reload\n", m.old.File)
-	if cloud := m.Host.Platform(); reliesOnLAN(m.file) && suitsDriver(m.file, cloud) {
-		fmt.Fprintf(m.Out, "To let the provider's API move the addresses, follow %s, and run: raftvip set --cloud %s\n", cloud.Page(), cloud.Driver())
-	}
-	return nil
+	return api.WithHint(errors.New("that line is for another machine: raftvip has already replaced keepalived on this one"), pasteElsewhere)
 }
 
 // awaitTakeover waits until keepalived has lost all addresses that the cluster can serve.
 func (m *Migration) awaitTakeover(ctx context.Context) error {
-	switch err := m.await(ctx, m.Peer+" has taken over the addresses", func() error { return m.vacated(m.barred) }); {
-	case err != nil && m.old.KeepsAddresses:
+	began, shared := time.Now(), false
+	err := m.await(ctx, m.Peer+" has taken over the addresses", func() error {
+		err := m.vacated(m.barred)
+		// A cluster that has turned VRRP off never preempts, but it serves the addresses too.
+		if err != nil && !m.old.KeepsAddresses && time.Since(began) > takeoverTime(m.file) {
+			var unknown error
+			if shared, unknown = m.servedElsewhere(ctx); shared {
+				return nil
+			}
+			return errors.Join(err, unknown)
+		}
+		return err
+	})
+	switch {
+	case shared:
+		m.tell(notice{loss: "another machine already answers for the addresses; a client that has cached this machine's MAC address follows at that machine's next announcement"})
+	case err == nil || ctx.Err() != nil:
+		return err
+	case m.old.KeepsAddresses:
 		return fmt.Errorf("%w; --force cannot stop keepalived here, because it runs with -V", err)
-	case err != nil && !m.Force:
+	case !m.Force:
+		m.tell(notice{loss: fmt.Sprintf(`if %s has turned VRRP off, "raftvip migrate" there turns it on again`, hostOf(m.Peer))})
 		return fmt.Errorf("%w; --force stops keepalived anyway, which costs a VRRP failover", err)
 	}
 	return nil
 }
 
+// servedElsewhere reports whether another machine answers for each instance that should have left this one.
+func (m *Migration) servedElsewhere(ctx context.Context) (bool, error) {
+	here, _, err := m.locate()
+	for _, in := range slices.DeleteFunc(here, m.barred) {
+		first := in.Addresses[0]
+		if answered, err := m.Host.Answered(ctx, cmp.Or(first.Dev, in.Interface), first.Prefix.Addr()); !answered {
+			return false, err
+		}
+	}
+	return err == nil, err
+}
+
 // enter starts raftvip as a further node, and returns when the cluster serves every address.
-func (m *Migration) enter(ctx context.Context, swaps bool) error {
+func (m *Migration) enter(ctx context.Context, swaps bool) (complete bool, err error) {
 	if swaps {
 		if err := m.swap(ctx); err != nil {
-			return err
+			return false, err
 		}
 	}
-	if err := m.awaitStatus(ctx, "this node votes and can own the addresses", fit); err != nil {
-		return err
+	if err := m.awaitVote(ctx); err != nil {
+		return false, err
 	}
-	if !m.KeepVRRP {
-		if err := m.await(ctx, "VRRP is off", func() error { return m.stage(ctx, config.StageDone) }); err != nil {
-			return err
-		}
-	}
-	return m.awaitStatus(ctx, "every address is served", served)
+	return m.serve(ctx, !m.KeepVRRP)
+}
+
+func (m *Migration) awaitVote(ctx context.Context) error {
+	return m.awaitStatus(ctx, "this node votes and can own the addresses", fit)
 }
 
 func (m *Migration) stage(ctx context.Context, to config.Stage) error {

@@ -123,10 +123,7 @@ func stopHookNotices(c *config.Config, runs, when string) (all []notice) {
 
 // namesSeveralPeers reports whether a unicast_peer block shows a third machine. present are this machine's addresses.
 func namesSeveralPeers(c *config.Config, present []netip.Addr) bool {
-	own := func(p config.VRRPPeer) bool { return slices.Contains(present, p.Addr) }
-	return slices.ContainsFunc(c.Instances, func(in *config.Instance) bool {
-		return in.VRRP != nil && len(slices.DeleteFunc(slices.Clone(in.VRRP.Peers), own)) > 1
-	})
+	return slices.ContainsFunc(staged(c), func(in *config.Instance) bool { return len(otherPeers(in, present)) > 1 })
 }
 
 // lostFailover finds a pair that the tie-breaker lan cannot serve, unless the file names another.

@@ -168,7 +168,7 @@ func (m *Migration) printPlan() {
 	case m.KeepVRRP:
 		item("start raftvip; the cluster goes on speaking VRRP")
 	default:
-		item("start raftvip, and turn VRRP off; use --keep-vrrp if a third machine still runs keepalived")
+		item("start raftvip, and turn VRRP off unless a further keepalived is found; add --keep-vrrp if you know of one")
 	}
 	for _, w := range m.file.Warnings {
 		if s.Checker == nil || !slices.Contains(m.file.VirtualServers, w.Pos) {

@@ -106,6 +106,11 @@ func answers(ctx context.Context, link vip.Link, source, gateway netip.Addr) (bo
 	return false, nil
 }
 
+func (thisHost) Answered(ctx context.Context, link string, addr netip.Addr) (bool, error) {
+	_, found, err := vip.ProbeConflict(ctx, link, addr)
+	return found, err
+}
+
 func (thisHost) ReadRegister(ctx context.Context, c *config.Config, location string) error {
 	at, err := register.Parse(location)
 	if err != nil {

@@ -51,9 +51,17 @@ func (m *Migration) await(ctx context.Context, what string, try func() error) er
 			m.step("still waiting: %s", err)
 		}
 		if wait.Sleep(ctx, poll) != nil {
-			return fmt.Errorf("gave up waiting until %s: %w", what, err)
+			return gaveUp(ctx, what, err)
 		}
 	}
+}
+
+// gaveUp describes a wait whose context has ended. last is the result of its last try.
+func gaveUp(ctx context.Context, what string, last error) error {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return fmt.Errorf("%w while waiting until %s", errInterrupted, what)
+	}
+	return fmt.Errorf("gave up waiting until %s: %w", what, last)
 }
 
 func (m *Migration) status(ctx context.Context) (st api.Status, err error) {
