@@ -184,7 +184,7 @@ func additionNotices(unit string, added, own []setting) (all []notice) {
 	if len(lost) > 0 {
 		all = append(all, notice{
 			fmt.Sprintf("%s has settings that will not apply to raftvip: %s", unit, listOf(lost)),
-			"to apply them from raftvip's next start, in a root shell, run: " + carryCommand(carriedFile, carried),
+			"to apply them from raftvip's next start, in a root shell, run: " + carryCommand(carried),
 		})
 	}
 	if len(left) > 0 {
@@ -218,7 +218,7 @@ func (s setting) name() string {
 }
 
 // carryCommand returns a shell command that writes settings to a drop-in of raftvip. It copies variables from their files.
-func carryCommand(dropIn string, settings []setting) string {
+func carryCommand(settings []setting) string {
 	var steps []string
 	section, printing := "", false
 	emit := func(line string) {
@@ -238,5 +238,5 @@ func carryCommand(dropIn string, settings []setting) string {
 			emit(s.String())
 		}
 	}
-	return fmt.Sprintf("mkdir -p %s && { %s; } >%s && systemctl daemon-reload", ownDropIns, strings.Join(steps, "; "), dropIn)
+	return fmt.Sprintf("mkdir -p %s && { %s; } >%s && systemctl daemon-reload", ownDropIns, strings.Join(steps, "; "), carriedFile)
 }

@@ -12,11 +12,8 @@ import (
 // With After=X, systemd stops X only when raftvip has stopped. Unlike keepalived, a stopping raftvip waits for its
 // hooks. A hook that stops X therefore hangs until it is killed, and its later commands never run.
 
-const (
-	orderingFile = ownDropIns + "/after-services.conf"
-	// --no-block would not hang either, but the hook could then release a disk under the running server.
-	safeStop = `in each hook that does so, write "systemctl --job-mode=ignore-dependencies stop" (or restart)`
-)
+// No option of systemctl in the hook is a safe cure: each lets the hook go on while a server still runs.
+const noOrdering = "do not order raftvip after a unit that a hook stops or restarts"
 
 // hookAtStop names a hook that runs while raftvip stops. A file that could not be read may have one.
 func hookAtStop(c *config.Config) (name string, runs bool) {
@@ -46,8 +43,8 @@ func (s setting) delaysStop() bool {
 	return s.key == "After" && slices.Contains([]string{".service", ".socket", ".mount"}, filepath.Ext(s.value))
 }
 
-// separateOrdering takes the settings that can block a hook out of the added ones, and offers them in a command
-// of their own. Only the operator knows what a hook does. It also warns of such settings that already apply to raftvip.
+// separateOrdering takes the settings that can block a hook out of the added ones, so that no printed command copies
+// them. Only the operator knows what a hook does. It also names the lines of such settings that already apply to raftvip.
 func separateOrdering(unit, hook string, added, own []setting) (rest []setting, all []notice) {
 	var lacking []setting
 	for _, s := range added {
@@ -57,17 +54,19 @@ func separateOrdering(unit, hook string, added, own []setting) (rest []setting, 
 			rest = append(rest, s)
 		}
 	}
-	hangs := hook + " hangs if it stops or restarts such a unit while raftvip stops"
-	// The operator has read the condition before writing orderingFile.
-	unchecked := slices.DeleteFunc(slices.Clone(own), func(s setting) bool { return !s.delaysStop() || s.file == orderingFile })
-	if len(unchecked) > 0 {
-		all = append(all, notice{fmt.Sprintf("%s will apply to raftvip, so %s", listOf(unchecked), hangs), safeStop})
+	hangs := hook + " hangs if it stops or restarts that unit while raftvip stops"
+	for _, s := range own {
+		if s.delaysStop() {
+			all = append(all, notice{
+				fmt.Sprintf("%s will apply to raftvip, so %s", s, hangs),
+				fmt.Sprintf("%s; if a hook does that, remove %s from %s:%d on each machine, and run: systemctl daemon-reload", noOrdering, s.value, s.file, s.first),
+			})
+		}
 	}
 	if len(lacking) > 0 {
-		kept := slices.DeleteFunc(slices.Clone(own), func(s setting) bool { return s.file != orderingFile })
 		all = append(all, notice{
-			fmt.Sprintf("%s has an ordering that will not apply to raftvip: %s; with that ordering, %s", unit, listOf(lacking), hangs),
-			"first, " + safeStop + "; then, in a root shell, run: " + carryCommand(orderingFile, append(kept, lacking...)),
+			fmt.Sprintf("%s has an ordering that will not apply to raftvip: %s; with such an ordering, %s", unit, listOf(lacking), hangs),
+			noOrdering + "; copy the lines for other units into the section [Unit] with: systemctl edit raftvip",
 		})
 	}
 	return rest, all

@@ -112,16 +112,16 @@ func (m *Migration) relianceNotices() (all []notice) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(tracked)) {
 		s := m.script(name)
-		all = append(all, m.unmet(s.Pos, "vrrp_script "+name, reliancesOf(s.Argv))...)
+		all = append(all, m.unmet(s.Pos, "vrrp_script "+name, reliancesOf(s.Argv), false)...)
 	}
 	for _, h := range failoverHooks(m.file) {
-		all = append(all, m.unmet(h.Pos, h.Keyword, slices.DeleteFunc(reliancesOf(h.Argv), func(r reliance) bool { return !r.stops }))...)
+		all = append(all, m.unmet(h.Pos, h.Keyword, slices.DeleteFunc(reliancesOf(h.Argv), func(r reliance) bool { return !r.stops }), true)...)
 	}
 	return all
 }
 
 // unmet describes those reliances of a script that raftvip will not meet.
-func (m *Migration) unmet(pos config.Pos, script string, found []reliance) (all []notice) {
+func (m *Migration) unmet(pos config.Pos, script string, found []reliance, isHook bool) (all []notice) {
 	onlyLooks := !slices.ContainsFunc(found, func(r reliance) bool { return r.stops })
 	for _, r := range found {
 		if m.old.Alias && !r.byProcess {
@@ -137,6 +137,8 @@ func (m *Migration) unmet(pos config.Pos, script string, found []reliance) (all 
 			if !r.byProcess {
 				n.fix = "add --keep-name, or " + n.fix
 			}
+		case isHook && (r.byProcess || m.old.Checker != nil): // --keep-name cannot help, and no hint edits a hook
+			n.fix = "let a check move the addresses after that failure, with a vrrp_script or a tracked service (docs/checks.md), and add --force"
 		case m.old.Checker != nil:
 			n.fix = "make it act on raftvip too, on each machine, and then add --force"
 		case r.byProcess:
