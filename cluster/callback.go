@@ -37,9 +37,5 @@ func (n *Node) handleCallBack(ctx context.Context, req JoinRequest) (any, error)
 		return nil, state.Refuse(CodeUnreachable, "", "%s cannot connect to %s at %s: %s", n.opts.Identity.Name, req.Name, req.Address, reason(err))
 	}
 	s := n.Known()
-	answer := JoinAnswer{Nodes: s.SortedNodes()}
-	if s.Settings.Cloud != "" {
-		answer.Cloud, answer.Instances = s.Settings.Cloud, s.Instances
-	}
-	return answer, conn.Close()
+	return JoinAnswer{Nodes: s.SortedNodes(), Cloud: s.Settings.Cloud, Instances: s.Instances}, conn.Close()
 }

@@ -93,8 +93,8 @@ type JoinAnswer struct {
 	Nodes     []state.NodeRecord     `json:"nodes"`
 	// Epoch is the recovery generation to which the node is admitted.
 	Epoch identity.Epoch `json:"epoch,omitzero"`
-	// A request with TestOnly gets only Nodes, from a member of 0.8.0 or later. If the cluster has state.Settings.Cloud,
-	// it also gets Cloud and Instances, so that the node can test its access to the provider before it joins.
+	// A request with TestOnly gets only Nodes, Cloud and Instances, so that the node can test itself before it joins.
+	// A member before 0.8.0 gives none of them, and one before 1.0.0 gives Instances only with state.Settings.Cloud.
 	Cloud     string           `json:"cloud,omitempty"`
 	Instances []state.Instance `json:"instances,omitempty"`
 	// Warnings are those of the leader's Options.JoinWarnings.

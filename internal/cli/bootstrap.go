@@ -257,6 +257,9 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	}
 	fmt.Fprintf(out, "\nThen, within %s, on up to %s:\n\n    %s\n\n", display.Duration(ttl), count(uses, "other node"), join)
 	printLines(cmd.ErrOrStderr(), "warning: ", warnings)
+	if !id.Witness {
+		g.warnOfNextBoot(cmd.Context(), cmd.ErrOrStderr(), addrs)
+	}
 	return n.startService(cmd.Context(), g, data, out, cmd.ErrOrStderr())
 }
 
@@ -269,7 +272,21 @@ func withMigrateHint(err error, wanted []state.Address) error {
 	if rival, _ := keepalived.Rival(findKeepalived(), addrs); rival != "" {
 		return api.WithHint(err, rival+"; to replace it while clients use the address, begin on its backup, and run: raftvip migrate --dry-run")
 	}
+	refusal, refused := errors.AsType[*state.Refusal](err)
+	if w, found := keepalived.Unprivileged(keepalived.FindUnprivileged()); found && refused && refusal.Code == state.CodeAddressInUse {
+		return api.WithHint(err, w.Text+"; if it manages this address, "+w.Fix)
+	}
 	return err
+}
+
+// warnOfNextBoot warns of a stopped keepalived that will start with one of the addresses. migrate blocks that keepalived itself.
+func (g *globals) warnOfNextBoot(ctx context.Context, talk io.Writer, addrs []netip.Addr) {
+	if !g.systemd || g.stage != "" {
+		return
+	}
+	for _, w := range (server.Linux{}).KeepalivedAtNextBoot(ctx, addrs) {
+		fmt.Fprintf(talk, "warning: %s\nhint: %s\n", w.Text, w.Fix)
+	}
 }
 
 // seedOf reads the addresses of --vip.
@@ -403,7 +420,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	if err := cmp.Or(test.outward(ctx), ownPort(id, c), err); err != nil {
 		return err // before the token is used up
 	}
-	var got cluster.JoinAnswer
+	var got, tested cluster.JoinAnswer
 	var secret pki.Secret
 	req := cluster.JoinRequest{NodeID: id.NodeID, Name: id.Name, Witness: id.Witness, Replace: replace}
 	send := func(own string, testOnly bool) error {
@@ -419,7 +436,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 				return err
 			}
 		}
-		tested := got
+		tested = got
 		id.Chosen = preferMembersLAN(id, c, tested.Nodes, test, func(own string) error { return send(own, true) })
 		if !id.Witness {
 			if _, err := tryCloud(cmd.Context(), server.CloudTrial{Cloud: tested.Cloud, File: c, Instances: tested.Instances}, n.name, cmd.ErrOrStderr()); err != nil {
@@ -457,6 +474,8 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	}
 	if !id.Witness {
 		fmt.Fprint(cmd.ErrOrStderr(), offerKeepalivedFile(os.DirFS("/"), c, n.now))
+		known := state.State{Instances: tested.Instances}
+		g.warnOfNextBoot(cmd.Context(), cmd.ErrOrStderr(), append(known.VirtualAddresses(), placement.FileAddresses(c)...))
 	}
 	warnOfLayout(cmd.ErrOrStderr(), id, c, got)
 	paired := voters == 2 && !slices.ContainsFunc(got.Nodes, func(m state.NodeRecord) bool { return m.Witness })

@@ -21,7 +21,7 @@ import (
 func (d *Daemon) refuseRival(c *config.Config) error {
 	rival, doubt := keepalived.Rival(d.env.Machine.Keepalived(), placement.FileAddresses(c))
 	if rival != "" {
-		return errors.New(rival + "; take over with raftvip migrate, or stop it")
+		return errors.New(rival + "; take over with raftvip migrate, or stop and disable it")
 	}
 	if doubt != "" {
 		d.log.Warn("configuration", "reason", doubt)

@@ -202,7 +202,8 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	f.OnLoopback = len(srv.File.Config().Delivered(srv.Node.Known().Instances, config.ByProvider)) > 0
 	addOwnProblems(&f, srv.StatusHere())
 	if err == nil && srv.Resolver != nil {
-		probed := slices.Concat(srv.guestProblems(), srv.fencingAdvice(), srv.cloudAdvice(f.Services), srv.localRouteProblems(), srv.drainProblems(ctx), srv.serviceCaveats(ctx), srv.clientLinkProblems(ctx))
+		probed := slices.Concat(srv.guestProblems(), srv.fencingAdvice(), srv.cloudAdvice(f.Services), srv.localRouteProblems(), srv.drainProblems(ctx), srv.serviceCaveats(ctx), srv.clientLinkProblems(ctx),
+			nextBootProblems(ctx, srv.Host, subject))
 		f.Problems = append(f.Problems, probed[:min(len(probed), maxProblems)]...)
 	}
 	f.Problems, f.Identities = printable(f.Problems), printable(f.Identities)

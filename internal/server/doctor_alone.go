@@ -123,7 +123,7 @@ func (a alone) examine(ctx context.Context, daemon doctor.Finding) (doctor.Repor
 	if err != nil {
 		return doctor.Report{}, err
 	}
-	facts.File = a.file
+	facts.File, facts.Problems = a.file, append(facts.Problems, nextBootProblems(ctx, a.host, a.subject)...)
 	self := doctor.Member{ID: a.id.NodeID, Name: a.id.Name, Address: a.advertise, Witness: a.id.Witness, Facts: facts}
 	self.Dials = make([]doctor.Dial, len(peers))
 	var all sync.WaitGroup

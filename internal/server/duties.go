@@ -54,8 +54,11 @@ func (srv *Server) findOnlyInFile(found *verdict.List, s *state.State) {
 // tokenWithFiles creates a token, and names what the new node needs from this one.
 func (srv *Server) tokenWithFiles(ctx context.Context, in api.TokenRequest) (api.Token, error) {
 	token, err := srv.askForToken(ctx, in)
-	if file := srv.File.Config(); len(health.DutiesOf(file, srv.Node.Known().Instances).Instances) > 0 {
-		token.Files = slices.Concat(file.Files, ownPrograms(file))
+	file := srv.File.Config()
+	// Without the drop-in, the keepalived of a machine from the same image starts at its next boot.
+	dropIns := srv.Host.KeepalivedDropIns()
+	if len(dropIns) > 0 || len(health.DutiesOf(file, srv.Node.Known().Instances).Instances) > 0 {
+		token.Files = slices.Concat(file.Files, ownPrograms(file), dropIns)
 	}
 	return token, err
 }

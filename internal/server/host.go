@@ -10,7 +10,9 @@ import (
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/clientpath"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/sys/systemctl"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -27,6 +29,8 @@ type Host interface {
 	Gather(context.Context, doctor.Subject) (doctor.Facts, error)
 	Probe(context.Context, doctor.Subject, doctor.Plan) (doctor.Probed, error)
 	LocalRoute(netip.Addr) (route string, found bool)
+	KeepalivedAtNextBoot(context.Context, []netip.Addr) []keepalived.Warning
+	KeepalivedDropIns() []string
 }
 
 // A ConflictListener is a *vip.ClaimListener.
@@ -64,6 +68,15 @@ func (Linux) Hello(ctx context.Context, address string, secret pki.Secret, exter
 func (Linux) Connect(ctx context.Context, address string) error { return cluster.Reach(ctx, address) }
 func (Linux) LocalRoute(ip netip.Addr) (string, bool)           { return doctor.LocalRoute(ip) }
 func (Linux) HasDefaultRoute(six bool) (bool, error)            { return doctor.HasDefaultRoute(six) }
+
+func (Linux) KeepalivedAtNextBoot(ctx context.Context, addrs []netip.Addr) []keepalived.Warning {
+	if !systemctl.Booted() {
+		return nil
+	}
+	return keepalived.Services{Root: "/", Systemctl: systemctl.Run}.AtNextBoot(ctx, addrs)
+}
+
+func (Linux) KeepalivedDropIns() []string { return keepalived.BlockingDropIns("/") }
 
 func (l Linux) Gather(ctx context.Context, s doctor.Subject) (doctor.Facts, error) {
 	if l.Child == nil {

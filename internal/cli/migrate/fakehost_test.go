@@ -53,6 +53,8 @@ type fakeHost struct {
 	checkOnly bool
 	// alter changes the keepalived that is found, if it is not nil.
 	alter func(*keepalived.Process)
+	// unprivileged are the daemons of other users than root.
+	unprivileged []keepalived.Process
 	// properties override what "systemctl show" prints.
 	properties map[string]string
 
@@ -115,6 +117,8 @@ func (h *fakeHost) Keepalived() []keepalived.Process {
 	}
 	return found
 }
+
+func (h *fakeHost) UnprivilegedKeepalived() []keepalived.Process { return h.unprivileged }
 
 func (h *fakeHost) Addresses() ([]netip.Addr, error) {
 	if h.serves {

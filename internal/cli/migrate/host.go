@@ -16,7 +16,9 @@ import (
 type Host interface {
 	// Path returns where a standard path, such as configfile.MigratedPath, is.
 	Path(standard string) string
+	// Keepalived lists root's daemons, and UnprivilegedKeepalived those of other users.
 	Keepalived() []keepalived.Process
+	UnprivilegedKeepalived() []keepalived.Process
 	// Addresses omits loopback, where a real server of LVS has the virtual address permanently.
 	Addresses() ([]netip.Addr, error)
 	// Platform names the cloud that the machine runs in if it ignores ARP, or is "".
@@ -46,6 +48,8 @@ type thisHost struct{}
 func (thisHost) Path(standard string) string { return standard }
 
 func (thisHost) Keepalived() []keepalived.Process { return keepalived.Find() }
+
+func (thisHost) UnprivilegedKeepalived() []keepalived.Process { return keepalived.FindUnprivileged() }
 
 func (thisHost) Platform() machine.Platform { return machine.OnPlatform() }
 

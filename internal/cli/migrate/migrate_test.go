@@ -108,6 +108,7 @@ func TestRefusalComesBeforeAnyChange(t *testing.T) {
 	for want, prepare := range map[string]func(*fakeHost){
 		"this machine serves 192.0.2.10":       func(h *fakeHost) { h.serves = true },
 		"no keepalived":                        func(h *fakeHost) { h.old.active = false },
+		"(process 76) does not run as root":    func(h *fakeHost) { h.unprivileged, h.old.active = h.Keepalived(), false },
 		"is not the main process":              func(h *fakeHost) { h.properties["MainPID"] = "0" },
 		"keepalived.conf:2: priority 300":      func(h *fakeHost) { h.write(oldFile, "vrrp_instance V {\npriority 300\n}\n") },
 		"has no vrrp_instance":                 func(h *fakeHost) { h.write(oldFile, virtualServer) },

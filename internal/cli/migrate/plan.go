@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/keepalived"
 )
 
 // survey finds keepalived and reads its file. It changes nothing.
@@ -24,6 +25,9 @@ func (m *Migration) survey(ctx context.Context) error {
 	}
 	host, _, _ = strings.Cut(host, ".")
 	p, err := choose(m.Host.Keepalived(), host)
+	if w, found := keepalived.Unprivileged(m.Host.UnprivilegedKeepalived()); found && errors.Is(err, errNoKeepalived) {
+		return api.WithHint(errors.New(w.Text), w.Fix)
+	}
 	if err != nil {
 		return err
 	}
@@ -181,8 +185,8 @@ func (m *Migration) printPlan() {
 	if s.Alias {
 		fmt.Fprintf(m.Out, "Upgrading the package of %s will restart raftvip, and removing it will stop raftvip.\n", s.Unit)
 		fmt.Fprintf(m.Out, "Before you remove that package, in a root shell, run: rm %s && systemctl daemon-reload\n", m.override())
-		fmt.Fprintf(m.Out, "That ends the second name, so first copy the drop-ins of %s that you need to raftvip.service.d, and name raftvip in your scripts.\n", s.Unit)
+		fmt.Fprintf(m.Out, "That ends the second name, so keep the package while a script names %s, and first copy the drop-ins that you need to raftvip.service.d.\n", s.Unit)
 	} else {
-		fmt.Fprintf(m.Out, "Scripts that stop or reload %s to move an address must name raftvip instead.\n", s.Unit)
+		fmt.Fprintf(m.Out, "A script that stops or reloads %s will no longer move an address.\n", s.Unit)
 	}
 }

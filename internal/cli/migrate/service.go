@@ -43,12 +43,14 @@ type service struct {
 	Dependents []string `json:"dependents,omitempty"`
 }
 
+var errNoKeepalived = errors.New("no keepalived or hapee-vrrp runs VRRP on this machine")
+
 // choose picks the keepalived to replace. host is the short host name.
 func choose(running []keepalived.Process, host string) (p keepalived.Process, err error) {
 	const byHand = `see "By hand" in docs/migration-reference.md`
 	running = slices.DeleteFunc(running, func(p keepalived.Process) bool { return !p.VRRP })
 	if len(running) == 0 {
-		return p, api.WithHint(errors.New("no keepalived or hapee-vrrp runs VRRP on this machine"), `start it first, or set up a new cluster with "raftvip init"`)
+		return p, api.WithHint(errNoKeepalived, `start it first, or set up a new cluster with "raftvip init"`)
 	}
 	switch p = running[0]; {
 	case len(running) > 1:
@@ -124,7 +126,7 @@ func (m *Migration) override() string {
 	if m.old.Alias {
 		return filepath.Join(m.Host.Path(unitDir), m.old.Unit)
 	}
-	return filepath.Join(m.Host.Path(unitDir), m.old.Unit+".d", "zz-raftvip-migrate.conf")
+	return filepath.Join(m.Host.Path(unitDir), m.old.Unit+".d", keepalived.BlockingDropIn)
 }
 
 // dropIn keeps the service from speaking VRRP, even if a package upgrade or a script starts it.

@@ -69,14 +69,8 @@ fi
 			}
 			f.runAll("systemctl daemon-reload")
 			f.startKeepalived(documentedVIP)
-			said := f.migrateBoth(flags)
-			if stop := regexp.MustCompile(`write "(systemctl \S+) stop"`).FindStringSubmatch(said); stop != nil {
-				f.runAll("sed -Ei 's/systemctl (stop|restart)/" + stop[1] + ` \1/' /usr/local/bin/role`)
-			}
-			for _, command := range regexp.MustCompile("mkdir -p .*").FindAllString(said, -1) {
-				f.runAll(command)
-			}
-			f.runAll("systemctl show --property After raftvip | grep -w web.service")
+			f.followOrderingHints(f.migrateBoth(flags), "web.service")
+			f.runAll("systemctl show --property After raftvip | grep -w time-sync.target")
 			for _, m := range []*netlab.Machine{lb2, lb1} {
 				f.waitOwner(documentedVIP, m)
 				f.eventually("the client to connect", f.connectToWeb)

@@ -99,3 +99,16 @@ func MigrateHint(running []Process) string {
 	}
 	return "keepalived runs on this machine; to see how raftvip would replace it, run: raftvip migrate --dry-run"
 }
+
+// Unprivileged describes a keepalived of FindUnprivileged that speaks VRRP. "raftvip migrate" does not replace it, because
+// root would then run the commands of a file that its user may be able to change.
+func Unprivileged(ofOtherUsers []Process) (Warning, bool) {
+	i := slices.IndexFunc(ofOtherUsers, func(p Process) bool { return p.VRRP })
+	if i < 0 {
+		return Warning{}, false
+	}
+	return Warning{
+		Text: fmt.Sprintf("%s (process %d) does not run as root, so raftvip migrate cannot replace it", ofOtherUsers[i].Name, ofOtherUsers[i].PIDs[0]),
+		Fix:  `follow "By hand" in docs/migration-reference.md`,
+	}, true
+}

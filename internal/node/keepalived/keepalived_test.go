@@ -51,8 +51,11 @@ func TestFindSkipsChildrenAndOtherUsersAndNamespaces(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := find(proc); len(got) != 1 || !slices.Equal(got[0].PIDs, []int{10, 11}) || got[0].Unit != "k.service" {
+	if got := find(proc, true); len(got) != 1 || !slices.Equal(got[0].PIDs, []int{10, 11}) || got[0].Unit != "k.service" {
 		t.Errorf("found %+v", got)
+	}
+	if got := find(proc, false); len(got) != 1 || !slices.Equal(got[0].PIDs, []int{12}) {
+		t.Errorf("find for other users = %+v; want process 12", got)
 	}
 }
 
@@ -120,7 +123,7 @@ func TestRivalIsFoundInEachKindOfInstallation(t *testing.T) {
 		path := filepath.Join(root, c.path)
 		commandLine := strings.NewReplacer("ROOT", root, " ", "\x00").Replace(c.commandLine)
 		testutil.Must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(c.text), 0o600), os.WriteFile(proc+"/10/cmdline", []byte(commandLine), 0o600)))
-		rival, doubt := Rival(find(proc), []netip.Addr{netip.MustParseAddr("192.0.2.10")})
+		rival, doubt := Rival(find(proc, true), []netip.Addr{netip.MustParseAddr("192.0.2.10")})
 		if (rival != "") != (c.want == "rival") || (doubt != "") != (c.want == "doubt") {
 			t.Errorf("%s: rival %q, doubt %q", name, rival, doubt)
 		}

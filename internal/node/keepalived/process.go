@@ -1,4 +1,4 @@
-// Package keepalived finds a keepalived that runs beside raftvip, and says what that means for
+// Package keepalived finds a keepalived that runs beside raftvip or will do so, and says what that means for
 // this node.
 package keepalived
 
@@ -61,10 +61,13 @@ type Process struct {
 }
 
 // Find lists root's keepalived daemons in this network namespace, each once.
-func Find() []Process { return find("/proc") }
+func Find() []Process { return find("/proc", true) }
+
+// FindUnprivileged lists those of the other users. Any user can give a process that name, so the result is only good for a message.
+func FindUnprivileged() []Process { return find("/proc", false) }
 
 // find skips whatever it cannot read, because processes end at any time.
-func find(proc string) (found []Process) {
+func find(proc string, ofRoot bool) (found []Process) {
 	entries, _ := os.ReadDir(proc)
 	// Each network namespace has its own net/dev. Unlike ns/net, it needs no right to trace.
 	here, _ := os.Stat(filepath.Join(proc, "self/net/dev"))
@@ -85,7 +88,7 @@ func find(proc string) (found []Process) {
 		if !program.MatchString(name) {
 			name = read("comm")
 		}
-		if !program.MatchString(name) || !strings.Contains(read("status"), "\nUid:\t0\t") {
+		if !program.MatchString(name) || strings.Contains(read("status"), "\nUid:\t0\t") != ofRoot {
 			continue
 		}
 		if there, err := os.Stat(filepath.Join(proc, e.Name(), "net/dev")); err != nil || !os.SameFile(here, there) {
@@ -107,21 +110,21 @@ func find(proc string) (found []Process) {
 				p.Root = filepath.Join(proc, e.Name(), "root")
 			}
 			exe, _ := os.Readlink(filepath.Join(proc, e.Name(), "exe")) // it needs the right to trace
-			p.findFile(filepath.Join(filepath.Dir(cmp.Or(exe, argv[0])), name))
+			p.findFile(filepath.Join(filepath.Dir(cmp.Or(exe, argv[0])), name), p.Root)
 			found = append(found, p)
 		}
 	}
 	return found
 }
 
-// findFile sets the files of a process that has no -f.
-func (p *Process) findFile(exe string) {
+// findFile sets the files of a process that has no -f. It looks for them below root.
+func (p *Process) findFile(exe, root string) {
 	if p.File != "" {
 		return
 	}
 	all := defaultFiles(exe)
 	there := slices.DeleteFunc(slices.Clone(all), func(file string) bool {
-		_, err := os.Stat(filepath.Join(p.Root, file))
+		_, err := os.Stat(filepath.Join(root, file))
 		return errors.Is(err, fs.ErrNotExist)
 	})
 	if len(there) == 0 {

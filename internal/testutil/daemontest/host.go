@@ -154,6 +154,10 @@ func (i inspector) Probe(ctx context.Context, _ doctor.Subject, _ doctor.Plan) (
 
 func (inspector) LocalRoute(netip.Addr) (string, bool) { return "", false }
 
+func (inspector) KeepalivedAtNextBoot(context.Context, []netip.Addr) []keepalived.Warning { return nil }
+
+func (inspector) KeepalivedDropIns() []string { return nil }
+
 func (i inspector) HasDefaultRoute(bool) (bool, error) { return !i.NoDefaultRoute.Load(), nil }
 
 func (i inspector) NewConflictListener(_ *slog.Logger, sink func(vip.Claim)) server.ConflictListener {
