@@ -152,7 +152,7 @@ func (m *Migration) invite(ctx context.Context, c census) error {
 	if err := m.Call(ctx, api.PathToken, api.TokenRequest{TTL: time.Hour, Uses: 1}, &token); err != nil {
 		return err
 	}
-	next := invitation{token: token.Text, digest: digest(m.file), naming: namingOf(m.file), masters: c.outsideMasters()}
+	next := invitation{token: token.Text, digest: digest(m.file), naming: namingOf(m.file), masters: c.mastersToPassOn()}
 	barred := barredOn(m.file, append(others(c.Status), self(c.Status)))
 	for _, in := range barred {
 		next.barred = append(next.barred, numberOf(m.file, in))

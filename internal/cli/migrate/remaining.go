@@ -89,6 +89,15 @@ func (c census) outsideMasters() []netip.Addr {
 	return slices.DeleteFunc(slices.Compact(masters), c.isMember)
 }
 
+// mastersToPassOn returns the masters for an invitation. Among several members the last master can be a member
+// whose report is still on its way, and the next machine could never clear that address.
+func (c census) mastersToPassOn() []netip.Addr {
+	if len(others(c.Status)) == 0 {
+		return c.outsideMasters()
+	}
+	return slices.DeleteFunc(slices.Clone(c.invitedMasters), c.isMember)
+}
+
 // isMember reports whether an address is known to belong to a machine on which raftvip has replaced keepalived.
 func (c census) isMember(addr netip.Addr) bool {
 	addr = addr.WithZone("")

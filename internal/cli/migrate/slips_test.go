@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/testutil/slips"
 )
 
@@ -113,6 +114,16 @@ func TestInvitationCarriesTheMasters(t *testing.T) {
 	if got := parseInvitation(sent.String()); !slices.Equal(got.masters, sent.masters) || !slices.Equal(got.barred, sent.barred) || got.naming != sent.naming {
 		t.Errorf("parseInvitation(%q) = %+v; want %+v", sent, got, sent)
 	}
+}
+
+func TestSecondMachinePassesOnNoMasterThatMayBeAMember(t *testing.T) {
+	onBackup(t, "its report is late", instance, func(t *testing.T, h *fakeHost) {
+		h.spoil = func(st *api.Status) { st.VRRP[0].LastMaster = &api.VRRPMaster{Address: netip.MustParseAddr("fe80::2")} }
+		testutil.Must(t, h.run(Options{Peer: "there", Token: "TOKEN", KeepVRRP: true}))
+		if got := parseInvitation(h.invited().Token).masters; len(got) > 0 {
+			t.Errorf("the printed line has the masters %v; want none", got)
+		}
+	})
 }
 
 func TestClaimSinceAllowsForTheOwnersClock(t *testing.T) {

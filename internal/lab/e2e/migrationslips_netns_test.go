@@ -30,7 +30,7 @@ func newSlipSite(t *testing.T, layout slips.Layout, six bool, more ...string) sl
 		s.vip = s.lab.VIP6(100)
 	}
 	for i, m := range s.machines {
-		in := Instance{Name: "VI_1", VRID: 51, Priority: 150 - 10*i, AdvertInt: "1", Version: 3, VIPs: []netip.Addr{s.vip}, More: slices.Clone(more)}
+		in := Instance{Name: "VI_1", VRID: 51, Priority: 150 - 10*i, AdvertInt: "0.5", Version: 3, VIPs: []netip.Addr{s.vip}, More: slices.Clone(more)}
 		if layout.Unicast {
 			in.More = append(in.More, "unicast_peer {")
 			for _, peer := range slices.Delete(slices.Clone(s.machines), i, i+1) {
@@ -125,7 +125,9 @@ func TestMigrationCaseOfASilentBackup(t *testing.T) {
 				line = joinCommand.FindString(s.says(s.machines[slips.Master], line, "has become a second VRRP master"))
 				s.says(s.machines[slips.Third], line, "The migration is complete")
 			})
-			s.waitOwner(s.vip, s.machines...)
+			if got := s.Voters(slips.Third); got != 3 {
+				t.Errorf("the cluster has %d voters; want 3", got)
+			}
 		})
 	}
 }

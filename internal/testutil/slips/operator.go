@@ -11,7 +11,7 @@ import (
 const (
 	// oneAnswersWithin is the longest time for which no machine, or two, may answer after a command.
 	oneAnswersWithin = 15 * time.Second
-	// takeover is longer than a backup with advert_int 1 needs to replace a silent master.
+	// takeover is longer than a backup with an advert_int of up to 1 s needs to replace a silent master.
 	takeover = 5 * time.Second
 	// maxCommands ends an operator whom the hints send in a circle.
 	maxCommands = 12
