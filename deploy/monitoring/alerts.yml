@@ -1,8 +1,19 @@
 # Alert rules for raftvip. Each cluster is one job of Prometheus; docs/monitoring.md has the
 # scrape configuration. Severity critical means an outage, now or at the next failure.
+# The packages install the pages of docs/ in /usr/share/doc/raftvip.
 groups:
   - name: raftvip
     rules:
+      # The drained members, while clients are served and the drain explains every problem. The alerts
+      # about a missing reserve wait meanwhile, until a drain has lasted for four hours.
+      - record: job_member:raftvip_maintenance:excused
+        expr: |
+          max by (job, member) (raftvip_member_drained) == 1 and on (job) raftvip_maintenance == 1
+          unless on (job) (
+            min_over_time(max by (job, member) (raftvip_member_drained)[4h:5m]) == 1
+            and max by (job, member) (raftvip_member_drained offset 4h) == 1
+          )
+
       - alert: RaftvipOutage
         # A node that is cut off can report an outage while the others serve.
         expr: max by (job) (raftvip_health{state="outage"}) == 1 unless max by (job) (raftvip_health{state=~"healthy|degraded"}) == 1
@@ -46,7 +57,7 @@ groups:
           description: This must never happen. Run "raftvip doctor" on each node, and check that the Prometheus job covers only one cluster.
 
       - alert: RaftvipTiebreakNotReady
-        expr: min by (job) (raftvip_tiebreak_ready{mode=~"lan|cloud|register"}) == 0
+        expr: min by (job) (raftvip_tiebreak_ready{mode=~"lan|cloud|register"}) == 0 unless on (job) job_member:raftvip_maintenance:excused
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -54,11 +65,13 @@ groups:
           description: '"raftvip tiebreak show" says why and what to do.'
 
       - alert: RaftvipQuorumNearlyLost
-        # The last line is a pair that has lost its owner. It has no leader that counts the voters.
+        # The line with "or" is a pair that has lost its owner. It has no leader that counts the voters.
         expr: |
-          max by (job) (raftvip_cluster_voters_reachable) <= floor(max by (job) (raftvip_cluster_voters) / 2) + 1
-            and max by (job) (raftvip_cluster_voters_reachable) < max by (job) (raftvip_cluster_voters)
-          or max by (job) (sum by (job, instance) (raftvip_member_alive)) == 1 and count by (job) (raftvip_tiebreak_ready)
+          (
+            max by (job) (raftvip_cluster_voters_reachable) <= floor(max by (job) (raftvip_cluster_voters) / 2) + 1
+              and max by (job) (raftvip_cluster_voters_reachable) < max by (job) (raftvip_cluster_voters)
+            or max by (job) (sum by (job, instance) (raftvip_member_alive)) == 1 and count by (job) (raftvip_tiebreak_ready)
+          ) unless on (job) job_member:raftvip_maintenance:excused
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -74,7 +87,7 @@ groups:
           description: Repair its disk. docs/troubleshooting.md "A disk is read-only or slow".
 
       - alert: RaftvipNoFailover
-        expr: count by (job) (max by (job, member) (raftvip_member_eligible == 1 or raftvip_member_unselected == 1)) < 2
+        expr: count by (job) (max by (job, member) (raftvip_member_eligible == 1 or raftvip_member_unselected == 1)) < 2 unless on (job) job_member:raftvip_maintenance:excused
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -82,7 +95,11 @@ groups:
           description: The others are drained, in fault or unreachable; "raftvip status" says which and why.
 
       - alert: RaftvipNotHealthy
-        expr: min by (job) (raftvip_health{state="healthy"}) == 0
+        # Some problems are known only to their own node, so each node must call it maintenance.
+        expr: |
+          min by (job) (
+            raftvip_health{state="healthy"} unless on (job, instance) (raftvip_maintenance == 1 and on (job) job_member:raftvip_maintenance:excused)
+          ) == 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -90,7 +107,7 @@ groups:
           description: The first line of "raftvip status" says why, such as a check that fails on the owner.
 
       - alert: RaftvipMemberSilent
-        expr: max by (job, member) (raftvip_member_alive) == 0
+        expr: max by (job, member) (raftvip_member_alive) == 0 unless on (job, member) job_member:raftvip_maintenance:excused
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -98,7 +115,9 @@ groups:
           description: Its daemon does not run, or no other node reaches it. "raftvip doctor" on another node says more.
 
       - alert: RaftvipNotScraped
-        expr: up == 0 and on (job, instance) last_over_time(raftvip_build_info[1d])
+        expr: |
+          up == 0 and on (job, instance) last_over_time(raftvip_build_info[1d])
+          unless on (job, instance) (last_over_time(raftvip_node_info[1d]) and on (job, member) job_member:raftvip_maintenance:excused)
         for: 1m
         labels: {severity: warning}
         annotations:

@@ -325,3 +325,99 @@ tests:
       - expr: ALERTS
         eval_time: 10m
         exp_samples: []
+
+  - name: a drained node of a pair is off from minute 10 on
+    interval: 1m
+    input_series:
+      - {series: 'up{job="lb", instance="a"}', values: '1x300'}
+      - {series: 'up{job="lb", instance="b"}', values: '1x9 0x290'}
+      - {series: 'raftvip_build_info{job="lb", instance="b"}', values: '1x9 stale'}
+      - {series: 'raftvip_node_info{job="lb", instance="b", member="lb2"}', values: '1x9 stale'}
+      - {series: 'raftvip_member_drained{job="lb", instance="a", member="lb2"}', values: '0x9 1x290'}
+      - {series: 'raftvip_maintenance{job="lb", instance="a"}', values: '0x9 1x290'}
+      - {series: 'raftvip_health{job="lb", instance="a", state="healthy"}', values: '1x9 0x290'}
+      - {series: 'raftvip_tiebreak_ready{job="lb", instance="a", mode="lan"}', values: '1x9 0x290'}
+      - {series: 'raftvip_member_alive{job="lb", instance="a", member="lb1"}', values: '1x300'}
+      - {series: 'raftvip_member_alive{job="lb", instance="a", member="lb2"}', values: '1x9 0x290'}
+      - {series: 'raftvip_member_eligible{job="lb", instance="a", member="lb1"}', values: '1x300'}
+      - {series: 'raftvip_member_eligible{job="lb", instance="a", member="lb2"}', values: '1x9 0x290'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4h9m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4h17m
+        exp_samples:
+          - {labels: '{alertname="RaftvipTiebreakNotReady"}', value: 1}
+          - {labels: '{alertname="RaftvipQuorumNearlyLost"}', value: 1}
+          - {labels: '{alertname="RaftvipNoFailover"}', value: 1}
+          - {labels: '{alertname="RaftvipNotHealthy"}', value: 1}
+          - {labels: '{alertname="RaftvipMemberSilent"}', value: 1}
+          - {labels: '{alertname="RaftvipNotScraped"}', value: 1}
+
+  - name: the owner's service dies in minute 30 of that
+    interval: 1m
+    input_series:
+      - {series: 'up{job="lb", instance="a"}', values: '1x300'}
+      - {series: 'up{job="lb", instance="b"}', values: '1x9 0x290'}
+      - {series: 'raftvip_build_info{job="lb", instance="b"}', values: '1x9 stale'}
+      - {series: 'raftvip_node_info{job="lb", instance="b", member="lb2"}', values: '1x9 stale'}
+      - {series: 'raftvip_member_drained{job="lb", instance="a", member="lb2"}', values: '0x9 1x290'}
+      - {series: 'raftvip_maintenance{job="lb", instance="a"}', values: '0x9 1x19 0x270'}
+      - {series: 'raftvip_health{job="lb", instance="a", state="healthy"}', values: '1x9 0x290'}
+      - {series: 'raftvip_tiebreak_ready{job="lb", instance="a", mode="lan"}', values: '1x9 0x290'}
+      - {series: 'raftvip_member_alive{job="lb", instance="a", member="lb1"}', values: '1x300'}
+      - {series: 'raftvip_member_alive{job="lb", instance="a", member="lb2"}', values: '1x9 0x290'}
+      - {series: 'raftvip_member_eligible{job="lb", instance="a", member="lb1"}', values: '1x300'}
+      - {series: 'raftvip_member_eligible{job="lb", instance="a", member="lb2"}', values: '1x9 0x290'}
+      - {series: 'raftvip_health{job="lb", instance="a", state="outage"}', values: '0x29 1x270'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 29m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m30s
+        exp_samples:
+          - {labels: '{alertname="RaftvipOutage"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 36m
+        exp_samples:
+          - {labels: '{alertname="RaftvipOutage"}', value: 1}
+          - {labels: '{alertname="RaftvipTiebreakNotReady"}', value: 1}
+          - {labels: '{alertname="RaftvipQuorumNearlyLost"}', value: 1}
+          - {labels: '{alertname="RaftvipNoFailover"}', value: 1}
+          - {labels: '{alertname="RaftvipNotHealthy"}', value: 1}
+          - {labels: '{alertname="RaftvipMemberSilent"}', value: 1}
+          - {labels: '{alertname="RaftvipNotScraped"}', value: 1}
+
+  - name: only the drained node calls it maintenance
+    interval: 1m
+    input_series:
+      - {series: 'raftvip_member_drained{job="lb", instance="b", member="lb2"}', values: '1x20'}
+      - {series: 'raftvip_maintenance{job="lb", instance="a"}', values: '0x20'}
+      - {series: 'raftvip_maintenance{job="lb", instance="b"}', values: '1x20'}
+      - {series: 'raftvip_health{job="lb", instance="a", state="healthy"}', values: '0x20'}
+      - {series: 'raftvip_health{job="lb", instance="b", state="healthy"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="RaftvipNotHealthy"}', value: 1}
+
+  - name: Prometheus loses the owner while the other node is drained
+    interval: 1m
+    input_series:
+      - {series: 'up{job="lb", instance="a"}', values: '1x4 0x15'}
+      - {series: 'up{job="lb", instance="b"}', values: '1x20'}
+      - {series: 'raftvip_build_info{job="lb", instance="a"}', values: '1x4 stale'}
+      - {series: 'raftvip_node_info{job="lb", instance="a", member="lb1"}', values: '1x4 stale'}
+      - {series: 'raftvip_member_drained{job="lb", instance="b", member="lb2"}', values: '1x20'}
+      - {series: 'raftvip_maintenance{job="lb", instance="b"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="RaftvipNotScraped"}', value: 1}
