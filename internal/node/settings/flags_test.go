@@ -18,7 +18,7 @@ func flagOf(line string) (Flag, string) {
 func TestEachValueIsShownAsTypedAndCanBeUnset(t *testing.T) {
 	for _, line := range []string{
 		"prefer=lb1", "drain=30s", "drain=off", "check=http://127.0.0.1/healthz", "require=tcp://[::1]:5432",
-		"knock=off", "status-page=:7356", "status-page=[::1]:7356", "timeout=300ms", "timeout=1.5s",
+		"knock=off", "status-page=:7356", "status-page=node:7356", "status-page=[::1]:7356", "timeout=300ms", "timeout=1.5s",
 	} {
 		f, value := flagOf(line)
 		var s state.Settings
@@ -38,7 +38,7 @@ func TestEachValueIsShownAsTypedAndCanBeUnset(t *testing.T) {
 func TestBadValuesAreRefused(t *testing.T) {
 	for _, line := range []string{
 		"prefer=a b", "drain=30", "drain=-1s", "drain=10ms", "drain=25h", "check=http://192.0.2.1/", "require=ftp://localhost/", "knock=maybe",
-		"status-page=7356", "status-page=:0", "status-page=:65536", "status-page=192.0.2.11:7356", "timeout=0", "timeout=19ms", "timeout=11s", "timeout=off",
+		"status-page=7356", "status-page=:0", "status-page=node:0", "status-page=[node]:7356", "status-page=:65536", "status-page=192.0.2.11:7356", "timeout=0", "timeout=19ms", "timeout=11s", "timeout=off",
 	} {
 		f, value := flagOf(line)
 		if f.Parse(new(state.SetCommand), value) == nil {

@@ -1,0 +1,46 @@
+package settings
+
+import (
+	"testing"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/config"
+)
+
+func TestPageOnEachNodesOwnAddress(t *testing.T) {
+	for _, c := range []struct{ set, advertised, want string }{
+		{"node:7356", "192.0.2.11:7355", "192.0.2.11:7356"},
+		{"node:7356", "[2001:db8::11]:7355", "[2001:db8::11]:7356"},
+		{"node:7356", "", ""},
+		{":7356", "192.0.2.11:7355", ":7356"},
+		{"", "192.0.2.11:7355", ""},
+	} {
+		if got := (Node{state.Settings{StatusPage: c.set}, config.Default("lb1")}).PageAt(c.advertised); got != c.want {
+			t.Errorf("with --status-page %s, PageAt(%q) = %q, want %q", c.set, c.advertised, got, c.want)
+		}
+	}
+}
+
+// The state of 0.9.0, whose level is 10, would refuse the value, and so differ from that of the other nodes.
+func TestPageOnEachNodesOwnAddressNeedsANewerLevel(t *testing.T) {
+	const levelOf090 = 10
+	for value, refused := range map[string]bool{nodeHost + ":7356": true, ":7356": false, "": false} {
+		c := state.SetCommand{StatusPage: &value}
+		_, err := state.EncodeCommand(state.Command{Set: &c}, levelOf090)
+		if (err != nil) != refused || (c.Level() > levelOf090) != refused {
+			t.Errorf("--status-page %q has level %d, and EncodeCommand returns %v; want refused: %v", value, c.Level(), err, refused)
+		}
+	}
+}
+
+func TestDrainNamesTheTimeOfAStop(t *testing.T) {
+	for drain, want := range map[Value[string]]string{
+		{Is: "25s", Source: byDefault}: "a stop or an upgrade of raftvip drains for only 3.6s, unless you set --drain 25s",
+		{Is: "25s", Source: bySet}:     "",
+		{Is: "1h", Source: bySet}:      "a stop or an upgrade of raftvip drains for only 25s",
+	} {
+		if got := drainAtStop(drain); got != want {
+			t.Errorf("drainAtStop(%+v) = %q, want %q", drain, got, want)
+		}
+	}
+}
