@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -161,9 +163,12 @@ func TestAlertsOfTheDefaultPair(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	p := newPair(t, pairSetup{gateway: true})
 	p.form("lan")
-	run(t, p.a, "set", "--status-page", ":7356")
+	run(t, p.a, "set", "--status-page", "node:7356")
 	holds := startPrometheus(t, p.Cluster)
 	holds(`count(raftvip_build_info) == 2`)
+	if _, err := httpGet(p.Lab.Client(0), vip4.String()+":7356", http.StatusOK); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("a request for the page at the virtual address returns %v, want a refusal", err)
+	}
 	board := readDashboard(t)
 	clients, failover := board.panel(t, "Clients"), board.panel(t, "Failover")
 	ownedBy := func(n *Node) string {
@@ -171,6 +176,10 @@ func TestAlertsOfTheDefaultPair(t *testing.T) {
 	}
 	const served, degraded, wouldWork, no = " == 3", " == 2", " == 2", " == 0"
 	holds(append(board.filled(), clients+served, ownedBy(p.a), failover+wouldWork)...)
+
+	run(t, p.a, "drain", p.b.Name)
+	holds(`job_member:raftvip_maintenance:excused and on (job, member) raftvip_node_info`, `count(raftvip_maintenance == 1) == 2 unless on () ALERTS`)
+	run(t, p.a, "undrain", p.b.Name)
 
 	run(t, p.a, "set", "--force", "--check", "tcp://127.0.0.1:1")
 	holds(`ALERTS{alertname="RaftvipOutage",severity="critical"}`)

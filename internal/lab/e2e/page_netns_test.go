@@ -60,6 +60,8 @@ func TestStatusPageFollowsAFailover(t *testing.T) {
 		b.await(fmt.Sprintf(`!latest.status.nodes.find((n) => n.name === %q).checks[0].degraded`, n.Name))
 	}
 
+	checkMaintenance(t, c, b)
+
 	b.shows("#history", shownFailover(t, c, b).Reason)
 	b.shows("#timeline", "lb1 from", "lb2 from", "gap: ")
 	b.shows("#nodes", "silent")
@@ -93,6 +95,27 @@ func TestStatusPageFollowsAFailover(t *testing.T) {
 	b.shows("h1", "no answer from lb2")
 	must(t, lb2.Daemon().Cont())
 	b.shows("#live", "live")
+}
+
+// checkMaintenance drains both standbys, and then lets the service of the owner lb1 fail.
+func checkMaintenance(t *testing.T, c *Cluster, b *browser) {
+	t.Helper()
+	lb1 := c.Nodes[0]
+	run(t, lb1, "drain", "lb2")
+	run(t, lb1, "drain", "lb3")
+	b.shows("#banner.warn h1", "maintenance: lb2 has been drained since", "no failover is possible meanwhile")
+	b.await(`document.querySelector("#fix code")?.textContent === "raftvip undrain lb2" && !$("causes").textContent`)
+	b.shows("#nodes", "Drained since")
+	b.look("maintenance", "light", 1100)
+
+	run(t, lb1, "set", "--force", "--check", "tcp://127.0.0.1:1")
+	b.shows("#banner.bad h1", "outage", "fails on the owner lb1")
+	b.shows("#groups .addresses .bad", "outage on lb1")
+	b.look("service-outage", "light", 1100)
+	run(t, lb1, "set", "--check", "off")
+	run(t, lb1, "undrain", "lb2")
+	run(t, lb1, "undrain", "lb3")
+	b.shows("h1", "healthy")
 }
 
 // shownFailover kills the owner lb1, and demands that the open page names lb2 without a reload. A
