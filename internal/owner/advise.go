@@ -56,7 +56,12 @@ func (o *Owner) advise(in *ownInputs, s *state.State) time.Duration {
 func (o *Owner) considerRelay(in *ownInputs, nodes []policy.Node) {
 	isFit := o.monitor.hasCarrier && len(in.self.Faults) == 0
 	o.leader.wasFit = o.leader.wasFit || isFit
-	tenure := policy.Tenure{Led: in.now - o.leader.since, Owns: in.was == owning, WasFit: o.leader.wasFit}
+	canServe := isFit && !in.self.Drained
+	if canServe || o.leader.couldServe { // the last iteration may be a second old
+		o.leader.unableSince = in.now
+	}
+	o.leader.couldServe = canServe
+	tenure := policy.Tenure{Unable: in.now - max(o.leader.since, o.leader.unableSince), Owns: in.was == owning, WasFit: o.leader.wasFit}
 	in.decision = policy.Relay(in.decision, tenure, in.self, nodes)
 	o.leader.relayFailed = o.leader.relayFailed && in.decision.Relayed
 }

@@ -8,12 +8,17 @@ import (
 // A leader can lose its clients and its peer with one cable, and keep its majority with a witness behind another card.
 // Only that witness can then reach the peer, so the group travels through it.
 
-// relayAfter is the time in which all members have answered a new leader.
-const relayAfter = time.Second
+const (
+	// relayAfter is the time in which two nodes that lose their addresses with one switch find each other over another card.
+	relayAfter = 2500 * time.Millisecond
+	// hookRaisesLinkWithin replaces it for an owner whose hook for MASTER may be about to raise the link.
+	hookRaisesLinkWithin = 10 * time.Second
+)
 
 // A Tenure is what a leader has done in its term.
 type Tenure struct {
-	Led time.Duration
+	// Unable is the time since it was elected, or since it could last serve.
+	Unable time.Duration
 	// Owns means that it has the addresses now, and WasFit that it has ever had a carrier and no fault.
 	Owns, WasFit bool
 }
@@ -37,12 +42,23 @@ func Relay(d Decision, t Tenure, self Node, nodes []Node) Decision {
 		return d
 	}
 	// A witness of 0.8.0 or older hands the group back if it finds no better node.
-	if cameBack := nodes[via].HandedOver && !t.WasFit; cameBack || t.Led < relayAfter {
+	if cameBack := nodes[via].HandedOver && !t.WasFit; cameBack {
+		return d
+	}
+	if t.Unable < t.relayDelay(self) {
+		d.NextCheck = min(d.NextCheck, returnCheck)
 		return d
 	}
 	d.Transfer, d.Relayed, d.To, d.Cause = true, true, nodes[via].ID, why.cause
 	d.Reason = why.text + "; the witness " + nodes[via].name() + " may still reach " + nodes[lost].name()
 	return d
+}
+
+func (t Tenure) relayDelay(self Node) time.Duration {
+	if t.Owns && !t.WasFit && self.HasMasterHook {
+		return hookRaisesLinkWithin
+	}
+	return relayAfter
 }
 
 // isLost reports whether the leader has no contact with a node that could own.

@@ -21,29 +21,32 @@ func TestRelay(t *testing.T) {
 		change func(*inputs)
 		want   string
 	}{
-		"the owner is unplugged":           {func(*inputs) {}, "w"},
-		"it is in FAULT, and has released": {func(in *inputs) { fault(in); in.Owns = false }, "w"},
-		"it has yet to release":            {fault, ""},
-		"it stops":                         {func(in *inputs) { in.self.Faults, in.Owns = []string{Stopping}, false }, ""},
-		"only its announcer fails":         {func(in *inputs) { in.self.Coverage.Unplugged = false }, ""},
-		"only its check fails":             {func(in *inputs) { in.self.Coverage, in.self.Degraded = Coverage{}, true }, ""},
-		"it is a hybrid backup":            {func(in *inputs) { in.self.Coverage = Coverage{} }, ""},
-		"another node can take over":       {func(in *inputs) { in.d = Decision{Transfer: true, To: "c"} }, "c"},
-		"it reaches its peer":              {func(in *inputs) { in.peer.Connected = true }, ""},
-		"the peer is drained":              {func(in *inputs) { in.peer.Drained = true }, ""},
-		"the witness is lost too":          {func(in *inputs) { in.witness.Connected = false }, ""},
-		"it was just elected":              {func(in *inputs) { in.Led = relayAfter - 1 }, ""},
-		"the witness has handed back":      {func(in *inputs) { in.witness.HandedOver = true }, ""},
-		"the leader has served since":      {func(in *inputs) { in.witness.HandedOver, in.WasFit = true, true }, "w"},
+		"the owner is unplugged":               {func(*inputs) {}, "w"},
+		"it is in FAULT, and has released":     {func(in *inputs) { fault(in); in.Owns = false }, "w"},
+		"it has yet to release":                {fault, ""},
+		"it stops":                             {func(in *inputs) { in.self.Faults, in.Owns = []string{Stopping}, false }, ""},
+		"only its announcer fails":             {func(in *inputs) { in.self.Coverage.Unplugged = false }, ""},
+		"only its check fails":                 {func(in *inputs) { in.self.Coverage, in.self.Degraded = Coverage{}, true }, ""},
+		"it is a hybrid backup":                {func(in *inputs) { in.self.Coverage = Coverage{} }, ""},
+		"another node can take over":           {func(in *inputs) { in.d = Decision{Transfer: true, To: "c"} }, "c"},
+		"it reaches its peer":                  {func(in *inputs) { in.peer.Connected = true }, ""},
+		"the peer is drained":                  {func(in *inputs) { in.peer.Drained = true }, ""},
+		"the witness is lost too":              {func(in *inputs) { in.witness.Connected = false }, ""},
+		"the nodes may yet find each other":    {func(in *inputs) { in.Unable = 2 * time.Second }, ""},
+		"its hook may raise the link":          {func(in *inputs) { in.self.HasMasterHook, in.Unable = true, 9*time.Second }, ""},
+		"its hook has not raised the link":     {func(in *inputs) { in.self.HasMasterHook, in.Unable = true, 10*time.Second }, "w"},
+		"it has a hook, and has lost its link": {func(in *inputs) { in.self.HasMasterHook, in.WasFit = true, true }, "w"},
+		"the witness has handed back":          {func(in *inputs) { in.witness.HandedOver = true }, ""},
+		"the leader has served since":          {func(in *inputs) { in.witness.HandedOver, in.WasFit = true, true }, "w"},
 	} {
 		in := inputs{
 			self: Node{ID: "a", Self: true, Voter: true, Coverage: unplugged}, peer: Node{ID: "b", Voter: true},
-			witness: Node{ID: "w", Witness: true, Voter: true, Connected: true}, Tenure: Tenure{Led: relayAfter, Owns: true},
+			witness: Node{ID: "w", Witness: true, Voter: true, Connected: true}, Tenure: Tenure{Unable: relayAfter, Owns: true},
 		}
 		c.change(&in)
 		got := Relay(in.d, in.Tenure, in.self, []Node{in.self, in.peer, in.witness})
 		if got.To != c.want || got.Transfer != (c.want != "") || got.Release != in.d.Release {
-			t.Errorf("%s: %+v, want a transfer to %q", name, got, c.want)
+			t.Errorf("%s: Relay = %+v, want a transfer to %q", name, got, c.want)
 		}
 	}
 }
