@@ -24,9 +24,6 @@ func findSplitVotes(found *verdict.List, s *state.State, reports map[string]heal
 		if f.Kind != cards.SplitVotes {
 			continue
 		}
-		if f.MovesNodes && verdict.DifferentLANs.In(*found) {
-			f.Fix = "" // that problem's hint knows which node must move
-		}
 		p := found.Add(verdict.CardLayout, "", "%s", f.Text)
 		p.Interface, p.Fix = f.Interface, f.Fix
 	}

@@ -53,20 +53,20 @@ func isDirectLink(a, b state.NodeRecord, live []state.NodeRecord, reports map[st
 	})
 }
 
-// adviseLAN returns the node that should advertise another address, and the hint. It prefers the LAN of the third vote,
-// because a peer behind another card would split the votes, and then the clients' LAN.
+// adviseLAN returns the node that should advertise another address, and the hint. It prefers the clients' LAN, because
+// all votes behind another switch would make that switch fatal.
 func adviseLAN(a, b state.NodeRecord, ofA, ofB advertise.OtherLAN, reports map[string]health.Seen) (mover, fix string) {
-	lan, aMoves, bMoves := "the LAN of the third vote", ofA.Own == reports[a.ID].Path.Cards.BesideThirdVote, ofB.Own == reports[b.ID].Path.Cards.BesideThirdVote
-	if aMoves == bMoves {
-		lan, aMoves, bMoves = "the clients' LAN", ofA.Clients, ofB.Clients
-	}
-	if aMoves == bMoves {
-		return b.Name, fmt.Sprintf(`choose one LAN, that of a witness or register, or else that of the clients: write either %q in the raft block of %s, `+
+	if ofA.Clients == ofB.Clients {
+		return b.Name, fmt.Sprintf(`choose one LAN, that of the clients if it is among them, or else that of a witness or register: write either %q in the raft block of %s, `+
 			`or %q in that of %s, and reload that node; %s`, config.AdvertiseLine(a.Address, ofA.Own), a.Name, config.AdvertiseLine(b.Address, ofB.Own), b.Name, config.ListenAdvice)
 	}
-	if aMoves {
+	if ofA.Clients {
 		b, ofB = a, ofA
 	}
-	return b.Name, fmt.Sprintf(`use %s: allow raftvip's port on it, write %q in the raft block of %s, and reload that node; %s`,
-		lan, config.AdvertiseLine(b.Address, ofB.Own), b.Name, config.ListenAdvice)
+	first := ""
+	if reports[b.ID].Path.Cards.ThirdVoteElsewhere { // the peer must not move without it, or the votes would be split
+		first = "move the witness or register there first (docs/cards.md); then "
+	}
+	return b.Name, fmt.Sprintf(`use the clients' LAN: %sallow raftvip's port on it, write %q in the raft block of %s, and reload that node; %s`,
+		first, config.AdvertiseLine(b.Address, ofB.Own), b.Name, config.ListenAdvice)
 }

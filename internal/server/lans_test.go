@@ -25,8 +25,8 @@ func TestDifferentLANs(t *testing.T) {
 	has := func(lans ...advertise.OtherLAN) clientpath.Report { return clientpath.Report{OtherLANs: lans} }
 	lb1, lb2 := node{"lb1", "192.0.2.11", has(on("lb2", "10.98.0.11"))}, node{"lb2", "10.98.0.12", has(on("lb1", "192.0.2.12"))}
 	const degraded, moveLb2 = api.Severity(api.Degraded), `clients' LAN: allow raftvip's port on it, write "advertise 192.0.2.12" in the raft block of lb2`
-	besideWitness := func(n node, own string) node {
-		n.report.Cards.BesideThirdVote = netip.MustParseAddr(own)
+	besideWitness := func(n node) node {
+		n.report.Cards.ThirdVoteElsewhere = true
 		return n
 	}
 	for name, c := range map[string]struct {
@@ -40,8 +40,8 @@ func TestDifferentLANs(t *testing.T) {
 			degraded, `write "advertise 192.0.2.11" in the raft block of lb1,`,
 		},
 		"a witness behind the other card": {
-			[]node{besideWitness(lb1, "10.98.0.11"), besideWitness(lb2, "10.98.0.12"), {"witness", "10.98.0.13", has()}},
-			api.Warning, `third vote: allow raftvip's port on it, write "advertise 10.98.0.11" in the raft block of lb1,`,
+			[]node{besideWitness(lb1), besideWitness(lb2), {"witness", "10.98.0.13", has()}},
+			api.Warning, `there first (docs/cards.md); then allow raftvip's port on it, write "advertise 192.0.2.12" in the raft block of lb2,`,
 		},
 		"another port": {[]node{lb1, {"lb2", "10.98.0.12:7400", lb2.report}}, degraded, `write "advertise 192.0.2.12:7400" in`},
 		"a peer of 0.7.0": {

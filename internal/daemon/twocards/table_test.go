@@ -43,6 +43,9 @@ func allCells() (all []cell) {
 			all = append(all, cell{l, onStandby, front, cable}, cell{l, onStandby, front, lateCarrier}, cell{l, onStandby, front, deadPort},
 				cell{l, onStandby, back, cable}, cell{l, onStandby, back, deadPort})
 		}
+		for _, c := range bothCards {
+			all = append(all, cell{l, false, c, switchRestart}, cell{l, false, c, switchRestartWithAddresses})
+		}
 	}
 	return all
 }
@@ -52,6 +55,9 @@ var sampleCells = []cell{
 	{layout{third: register, via: back, advertised: front, backends: front}, false, front, lateCarrier},
 	{layout{third: defaultPair, via: front, advertised: back, backends: back}, false, back, cable},
 	{layout{third: thirdNode, via: front, advertised: front, backends: back}, true, front, deadPort},
+	{witnessBehind, false, back, switchRestart},
+	{allBehind, false, back, switchRestart},
+	{oneLAN, false, back, switchRestart},
 }
 
 // mustServe reports whether a warning is no excuse for an outage.
@@ -60,17 +66,27 @@ func (c cell) mustServe() bool {
 	return c.onStandby || witnessRelays
 }
 
+// hasAllVotesBehindTheSwitch reports whether a switch that the clients do not need carries a majority. The manual states that price.
+func (c cell) hasAllVotesBehindTheSwitch() bool {
+	return c.how.hitsAllNodes() && c.card == back && c.advertised == back && c.via == back
+}
+
 // With -v, the test counts the cells that are only named.
 func TestOneCardFails(t *testing.T) {
 	cells, onlyNamed := allCells(), 0
 	if testing.Short() {
 		cells = sampleCells
 	}
+	hinted, served := map[layout][]layout{}, map[cell]bool{}
 	for _, c := range cells {
 		t.Run(c.String(), func(t *testing.T) {
 			run(t, c.layout, func(t *testing.T, s *site) {
 				named := checkFindings(t, s)
-				if served := tryFault(t, s, c); served {
+				if _, known := hinted[c.layout]; !known {
+					hinted[c.layout] = s.hintedLayouts(t)
+				}
+				served[c] = tryFault(t, s, c)
+				if served[c] || c.hasAllVotesBehindTheSwitch() {
 					return
 				}
 				onlyNamed++
@@ -80,6 +96,7 @@ func TestOneCardFails(t *testing.T) {
 			})
 		})
 	}
+	checkHints(t, hinted, served)
 	t.Logf("%d of %d cells are only named", onlyNamed, len(cells))
 }
 
@@ -116,6 +133,9 @@ func followHint(t *testing.T, s *site) {
 }
 
 func tryFault(t *testing.T, s *site, c cell) (served bool) {
+	if c.how.hitsAllNodes() {
+		return trySwitchRestart(t, s, c)
+	}
 	victim := s.owner
 	if c.onStandby {
 		victim = s.standby

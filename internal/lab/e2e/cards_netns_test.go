@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,6 +24,8 @@ type cardSite struct {
 	third *Node
 	// joinTalk is what join has told the operator of the second node.
 	joinTalk string
+	// backendIsLocal lets the web servers answer without the second card.
+	backendIsLocal atomic.Bool
 }
 
 // newCardSite follows the quick start, on the given LAN.
@@ -35,7 +38,12 @@ func newCardSite(t *testing.T, advertised netlab.Network, lan pairSetup, initArg
 		get[string](t)(n.WriteFile("raftvip.conf", "raft {\n}\n"))
 	}
 	for _, n := range s.Nodes {
-		s.serveHTTP(n.Host, func() error { return getOnce(s.third.Host.Addr4(netlab.Peer)) })
+		s.serveHTTP(n.Host, func() error {
+			if s.backendIsLocal.Load() {
+				return nil
+			}
+			return getOnce(s.third.Host.Addr4(netlab.Peer))
+		})
 	}
 	run(t, s.a, append([]string{"init", "--name", s.a.Name, "--vip", vip4.String() + "/24", "--advertise", s.a.Host.Addr4(advertised).String()}, initArgs...)...)
 	must(t, s.a.Start())
@@ -149,30 +157,61 @@ func TestCardsWitnessRelays(t *testing.T) {
 	s.survives(s.Lab.LinkDown, netlab.Front)
 }
 
+// survivesTheSecondSwitch takes the second card away from all machines, as a restart of its switch does.
+func (s *cardSite) survivesTheSecondSwitch() {
+	s.t.Helper()
+	s.backendIsLocal.Store(true)
+	s.costs("the second switch", time.Second, func() {
+		for _, n := range []*Node{s.a, s.b, s.third} {
+			must(s.t, s.Lab.LinkDown(n.Host, netlab.Peer))
+		}
+		time.Sleep(3 * time.Second)
+		for _, n := range []*Node{s.a, s.b, s.third} {
+			must(s.t, s.Lab.LinkUp(n.Host, netlab.Peer))
+		}
+	})
+}
+
 func TestCardsHintBesideAWitness(t *testing.T) {
 	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
 	talk := s.joinTalk + s.addWitness(netlab.Peer)
 	s.saysOnce(talk, splitVotes)
-	s.saysOnce(talk, "hint:")
-	s.followAdvertiseHint("status")
-	s.survives(s.Lab.Isolate, netlab.Front)
-}
-
-func TestCardsHintMovesTheWitness(t *testing.T) {
-	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
-	s.addWitness(netlab.Peer)
-	s.awaitOutput("status", "give "+s.third.Name+" an address that the nodes reach over eth0", true)
+	s.saysOnce(talk, "hint: give "+s.third.Name+" an address that the nodes reach over eth0")
+	s.survivesTheSecondSwitch()
 	s.addToRaft(s.third, "advertise "+s.third.Host.Addr4(netlab.Front).String())
 	run(t, s.third, "reload")
 	s.awaitOutput("status", splitVotes, false)
+	s.survivesTheSecondSwitch()
 	s.survives(s.Lab.Isolate, netlab.Front)
 }
 
 func TestCardsHintBesideARegister(t *testing.T) {
 	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
-	s.saysOnce(s.addRegisterBehindEth1(), splitVotes)
-	s.followAdvertiseHint("status")
+	out := s.addRegisterBehindEth1()
+	s.saysOnce(out, splitVotes)
+	s.saysOnce(out, "route to the register over eth0")
+	for _, n := range s.Nodes {
+		exec1(t, n.Host, "ip", "route", "del", s.third.Host.Addr4(netlab.Front).String())
+	}
+	s.awaitOutput("status", splitVotes, false)
+	s.survivesTheSecondSwitch()
+	s.settled("register", s.a)
 	s.survives(s.Lab.Isolate, netlab.Front)
+}
+
+// The nodes route between their cards, and their default route leads outside, to the witness.
+func TestCardsRouterGetsNoWarning(t *testing.T) {
+	s := newCardSite(t, netlab.Front, pairSetup{unjudged: true})
+	s.addWitness(netlab.Peer)
+	for _, n := range s.Nodes {
+		exec1(t, n.Host, "ip", "route", "replace", "default", "via", s.third.Host.Addr4(netlab.Peer).String())
+		exec1(t, n.Host, "sysctl", "-w", "net.ipv4.ip_forward=0")
+	}
+	s.awaitOutput("status", splitVotes, true)
+	for _, n := range s.Nodes {
+		exec1(t, n.Host, "sysctl", "-w", "net.ipv4.ip_forward=1")
+	}
+	s.awaitOutput("status", splitVotes, false)
 }
 
 func TestCardsHintAboutTheBackends(t *testing.T) {

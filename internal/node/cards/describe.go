@@ -26,8 +26,6 @@ type Finding struct {
 	// Interface is the one whose failure would cost the service.
 	Interface string
 	Text, Fix string
-	// MovesNodes is set if Fix changes what the nodes advertise.
-	MovesNodes bool
 }
 
 // shared is a risk that several nodes have, each with an address of its own.
@@ -64,7 +62,7 @@ func Describe(nodes ...NodeRisks) (found []Finding) {
 func (s shared) describe() (_ Finding, known bool) {
 	nodes := strings.Join(s.nodes, " or ")
 	clients, other, voter := display.Clean(s.Clients), display.Clean(s.Other), display.Clean(s.Voter)
-	f := Finding{Kind: s.Kind, Interface: clients, Fix: s.moveHeartbeats(clients), MovesNodes: len(s.addresses) == len(s.nodes)}
+	f := Finding{Kind: s.Kind, Interface: clients, Fix: s.moveHeartbeats(clients)}
 	if voter != "" {
 		f.Fix = fmt.Sprintf("only if the nodes can also reach %s over %s, route it there; then %s", voter, clients, f.Fix)
 	}
@@ -72,12 +70,10 @@ func (s shared) describe() (_ Finding, known bool) {
 	case SplitVotes:
 		f.Text = fmt.Sprintf("a fault of the cabling or switch behind %s on %s can stop the service: the owner would lose its clients and its peer, "+
 			"but keep the vote of %s over %s", clients, nodes, voter, other)
+		// Heartbeats that joined the voter would make the switch behind that card fatal.
 		f.Fix = fmt.Sprintf("give %s an address that the nodes reach over %s, after opening its port there", voter, clients)
 		if voter == RegisterName {
 			f.Fix = fmt.Sprintf("route to the register over %s, or set one that the nodes reach there", clients)
-		}
-		if f.MovesNodes {
-			f.Fix = s.moveHeartbeats(other) + "; or " + f.Fix
 		}
 	case Backends:
 		f.Interface = other

@@ -52,7 +52,9 @@ type Voter struct {
 type Layout struct {
 	// Clients have the virtual addresses, and Gateways are those of them with a gateway.
 	Clients, Gateways []Way
-	Voters            []Voter
+	// Outside are the ways with a default gateway, if this node is a router for the clients.
+	Outside []Way
+	Voters  []Voter
 	// ByLAN is set in a pair whose tie-breaker is the LAN.
 	ByLAN bool
 	// Ranks is set if a check can make the owner hand over, and Bars if one can put it into FAULT.
@@ -80,16 +82,15 @@ type Risk struct {
 	Other   string `json:"other"`
 	// Voter names a voter that would have to move behind Clients, or is "".
 	Voter string `json:"voter,omitempty"`
-	// Advertise is an address of the node that would make the layout sound, or zero.
+	// Advertise is the address of the node on Clients. It is zero under SplitVotes, where only the voter moves.
 	Advertise netip.Addr `json:"advertise,omitzero"`
 }
 
 // A Report is what a node tells the others about its layout.
 type Report struct {
 	Risks []Risk `json:"risks,omitempty"`
-	// BesideThirdVote is the node's address towards a witness or register that is not behind the clients' card.
-	// It is zero if the heartbeats must stay there, because no gateway would show a dead port.
-	BesideThirdVote netip.Addr `json:"beside_third_vote,omitzero"`
+	// ThirdVoteElsewhere is set if a witness or register would have to move behind the clients' card.
+	ThirdVoteElsewhere bool `json:"third_vote_elsewhere,omitempty"`
 }
 
 // Judge finds the risks of a layout.
@@ -102,10 +103,7 @@ func (l Layout) Judge() (r Report) {
 			r.Risks = append(r.Risks, risk)
 		}
 	}
-	third := l.where(func(v Voter) bool { return v.Role != Peer && v.avoids(l.Clients...) })
-	if len(third) > 0 && len(l.Gateways) > 0 {
-		r.BesideThirdVote = third[0].Own
-	}
+	r.ThirdVoteElsewhere = slices.ContainsFunc(l.Voters, func(v Voter) bool { return v.Role != Peer && v.avoids(l.Clients...) && !l.isOutside(v) })
 	return r
 }
 
@@ -118,19 +116,17 @@ func (l Layout) peers() []Voter { return l.where(func(v Voter) bool { return v.R
 // isMajority reports whether this node and some voters are one.
 func (l Layout) isMajority(others []Voter) bool { return 2*(1+len(others)) > 1+len(l.Voters) }
 
+// isOutside reports whether a router reaches a voter over its outside card. It has no other way to a distant voter,
+// and its heartbeats must watch the inside card.
+func (l Layout) isOutside(v Voter) bool { return !v.avoids(l.Gateways...) || !v.avoids(l.Outside...) }
+
 func (l Layout) splitVotes() (Risk, bool) {
 	for _, clients := range l.Clients {
 		losesPeer := slices.ContainsFunc(l.peers(), func(v Voter) bool { return v.sharesCard(clients) })
-		// A router reaches a distant voter only over its outside card, and its heartbeats must watch the inside one.
-		kept := l.where(func(v Voter) bool { return v.avoids(clients) && v.avoids(l.Gateways...) })
-		if !losesPeer || !l.isMajority(kept) {
-			continue
+		kept := l.where(func(v Voter) bool { return v.avoids(clients) && !l.isOutside(v) })
+		if losesPeer && l.isMajority(kept) {
+			return Risk{Kind: SplitVotes, Clients: clients.Link, Other: kept[0].Link, Voter: kept[0].Name}, true
 		}
-		risk := Risk{Kind: SplitVotes, Clients: clients.Link, Other: kept[0].Link, Voter: kept[0].Name}
-		if staysWatched := slices.ContainsFunc(l.Gateways, clients.sharesCard); staysWatched {
-			risk.Advertise = kept[0].Own
-		}
-		return risk, true
 	}
 	return Risk{}, false
 }

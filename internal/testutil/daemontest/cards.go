@@ -44,6 +44,9 @@ func (h cardHost) CardsOf(link int) ([]int, error) {
 	return []int{link}, nil
 }
 
+// Forwards is false, because no simulated machine is a router.
+func (cardHost) Forwards(string) (bool, error) { return false, nil }
+
 // Resolve is not simulated.
 func (cardHost) Resolve(context.Context, string) (netip.Addr, error) {
 	return netip.Addr{}, errors.ErrUnsupported

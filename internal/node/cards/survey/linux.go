@@ -2,9 +2,12 @@ package survey
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
 
 	"github.com/prometheus/procfs"
@@ -28,6 +31,23 @@ func (Linux) RouteTo(addr netip.Addr) (link int, source netip.Addr, err error) {
 		link = r.LinkIndex
 	}
 	return link, source.Unmap(), nil
+}
+
+// Forwards reads the setting of IPv4, and then that of IPv6, which counts only for all interfaces.
+func (Linux) Forwards(link string) (bool, error) {
+	for _, path := range []string{"/proc/sys/net/ipv4/conf/" + link + "/forwarding", "/proc/sys/net/ipv6/conf/all/forwarding"} {
+		value, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) { // the kernel lacks that family
+			continue
+		}
+		if err != nil {
+			return false, fmt.Errorf("read whether %s forwards: %w", link, err)
+		}
+		if strings.TrimSpace(string(value)) != "0" {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // Resolve returns the address that a connection would try first.

@@ -34,6 +34,8 @@ type Host interface {
 	RouteTo(netip.Addr) (link int, source netip.Addr, err error)
 	// CardsOf is netcard.Below.
 	CardsOf(link int) ([]int, error)
+	// Forwards reports whether this machine routes the packets that arrive on an interface.
+	Forwards(link string) (bool, error)
 	Resolve(ctx context.Context, host string) (netip.Addr, error)
 	// ShareServer returns the server of the file share that has a directory, or zero.
 	ShareServer(dir string) (netip.Addr, error)
@@ -82,7 +84,27 @@ func (s *Surveyor) Survey(ctx context.Context, n Node) cards.Report {
 			l.Gateways = append(l.Gateways, w)
 		}
 	}
+	if slices.ContainsFunc(clients, s.forwards) {
+		l.Outside = s.withDefaultGateway(l.Voters, n.Links)
+	}
 	return l.Judge()
+}
+
+func (s *Surveyor) forwards(link vip.Link) bool {
+	forwards, err := s.Host.Forwards(link.Name)
+	s.note(err)
+	return forwards
+}
+
+// withDefaultGateway returns those ways to the voters whose interface has a default route.
+func (s *Surveyor) withDefaultGateway(voters []cards.Voter, links []vip.Link) (ways []cards.Way) {
+	for _, link := range links {
+		at := slices.IndexFunc(voters, func(v cards.Voter) bool { return v.Link == link.Name })
+		if at >= 0 && s.hasGateway(link, "") {
+			ways = append(ways, voters[at].Way)
+		}
+	}
+	return ways
 }
 
 func (s *Surveyor) voters(ctx context.Context, n Node, virtual map[netip.Addr]bool) (all []cards.Voter) {
