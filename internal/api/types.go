@@ -297,7 +297,9 @@ type Claim struct {
 	Port string `json:"port,omitempty"`
 	// Member is the name of the machine if it is another member.
 	Member string `json:"member,omitempty"`
-	// Count is the number of claims heard. First and Last are by the node's clock.
+	// JoinedAs is the name of a machine that has become a member since its last claim.
+	JoinedAs string `json:"-"`
+	// Count is the number of claims heard. First and Last are by the node's clock. An answer to a probe renews Last.
 	Count uint64    `json:"count"`
 	First time.Time `json:"first"`
 	Last  time.Time `json:"last"`
@@ -408,6 +410,8 @@ type Config struct {
 	Pending []string `json:"pending,omitempty"`
 	// Rival describes a keepalived on this machine that manages one of the addresses.
 	Rival string `json:"rival,omitempty"`
+	// Migrated is true if the node runs with the file of a keepalived that it has replaced.
+	Migrated bool `json:"-"`
 	// Migrating is true between the steps of "raftvip migrate", while the node speaks VRRP.
 	Migrating bool `json:"migrating,omitempty"`
 	// Unbalanced describes virtual_server blocks that no keepalived on this machine runs.

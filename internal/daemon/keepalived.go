@@ -43,7 +43,8 @@ type beside struct {
 // fileStatus is the status of the file, with the findings about keepalived.
 func (d *Daemon) fileStatus() api.Config {
 	st, c, b := d.file.Status(), d.file.Config(), &d.beside
-	st.Migrating = configfile.Migrated(c) && c.Stage.SpeaksVRRP()
+	st.Migrated = configfile.Migrated(c)
+	st.Migrating = st.Migrated && c.Stage.SpeaksVRRP()
 	if d.kernel.Witness() {
 		return st
 	}

@@ -59,6 +59,9 @@ type conflict struct {
 	first          time.Time // wall clock, for display only
 	lastAt         time.Time
 	last, loggedAt time.Duration
+	// probedAt is the time of the last probe, or 0. unanswered counts the probes since the last claim.
+	probedAt   time.Duration
+	unanswered int
 }
 
 // A conflictRecord remembers the machines that claim this node's addresses. It is pure.
@@ -111,7 +114,7 @@ func (b *conflictRecord) note(now, took time.Duration, at time.Time, by claimant
 	if logIt {
 		s.loggedAt = now
 	}
-	s.link, s.member, s.last, s.lastAt = link, member, now, at
+	s.link, s.member, s.last, s.lastAt, s.unanswered = link, member, now, at, 0
 	s.count++
 	return s, true, logIt
 }
@@ -169,6 +172,7 @@ type ConflictDetector struct {
 	// suspects has the first claims of machines that are no members, which host then probes.
 	suspects chan deferredClaim
 	host     Host
+	claimed  chan struct{} // signals that a machine has claimed a virtual address
 
 	owned sync.Mutex
 	addrs map[string][]vip.Address // the last argument of Follow, by group
@@ -223,7 +227,8 @@ func NewConflictDetector(c ConflictConfig) *ConflictDetector {
 		log: c.Log, serves: c.Keeper.Serves, defend: c.Keeper.Defend, member: c.Member, took: c.Took,
 		reached: c.Reached, isVirtual: c.IsVirtual, moved: make(chan struct{}, 1),
 		hybrid: c.Hybrid, deferred: make(chan deferredClaim, maxConflicts), suspects: make(chan deferredClaim, 1), host: c.Host,
-		port: func(link int, mac []byte) string { return vip.BridgePort(link, mac) },
+		claimed: make(chan struct{}, 1),
+		port:    func(link int, mac []byte) string { return vip.BridgePort(link, mac) },
 		links: func(fresh bool) []vip.Link {
 			if fresh {
 				return c.Links.Refresh()
@@ -244,6 +249,7 @@ func (c *ConflictDetector) Run(ctx context.Context) error {
 	all.Go(func() { c.followOwn(ctx) })
 	all.Go(func() { c.judgeDeferred(ctx) })
 	all.Go(func() { c.excuseNetwork(ctx) })
+	all.Go(func() { c.probeClaimants(ctx) })
 	return c.listener.Run(ctx)
 }
 
@@ -341,6 +347,10 @@ func (c *ConflictDetector) judge(claim vip.Claim, link string) {
 	by := claimant{claim.Addr, mac}
 	member, took := c.member(mac), c.took()
 	c.mu.Lock()
+	if member == "" && c.virtualIPs.noteAnswer(now, time.Now(), by) {
+		c.mu.Unlock()
+		return
+	}
 	seen, counts, logIt := c.virtualIPs.note(now, took, time.Now(), by, link, member)
 	var count uint64
 	if counts {
@@ -357,6 +367,7 @@ func (c *ConflictDetector) judge(claim vip.Claim, link string) {
 		}
 	}
 	c.defend(claim.Link, claim.Addr)
+	wait.Notify(c.claimed)
 	if !logIt {
 		return
 	}

@@ -21,6 +21,7 @@ import (
 type Host interface {
 	clientpath.Host
 	ProbeConflict(ctx context.Context, link string, ip netip.Addr) (net.HardwareAddr, bool, error)
+	AskMachine(ctx context.Context, link vip.Link, mac net.HardwareAddr, source, addr netip.Addr) (answers bool, err error)
 	Observe(ctx context.Context, link string, ip netip.Addr, every time.Duration) (vip.Observation, error)
 	Reach(ctx context.Context, ip netip.Addr, every time.Duration) (vip.Observation, error)
 	Connect(ctx context.Context, address string) error

@@ -315,6 +315,7 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []
 			v.AddressClaims = apiDuplicateIPs(n.Name, "this one", srv.Conflicts.duplicateIPs())
 			v.Announcers = srv.Announcers.Status()
 		}
+		nameNewMembers(v.Claims, s, reports)
 		v.Eligible, v.Why = policy.Eligible(views[n.ID])
 		v.Unselected = unselectedIn(groups[0], n.Name)
 		out = append(out, v)

@@ -1,6 +1,8 @@
 package verdict
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -11,7 +13,7 @@ import (
 
 const (
 	// conflictFresh is how long another machine's use of an owned address is an outage. It is shown
-	// for longer.
+	// for longer. Each answer of that machine to a probe counts as a use.
 	conflictFresh = 30 * time.Second
 	// overlapFresh replaces it between two members that are in contact, and so agree on the owner. A node reports
 	// further claims only every 5 s.
@@ -35,14 +37,40 @@ func (j *judge) addClaim(n api.Node, c api.Claim) *api.Problem {
 	age := j.now.Sub(c.Last) + seconds(n.ClockOffset-j.member(j.Node.Name).ClockOffset)
 	inContact := n.Alive && j.member(c.Member).Alive
 	switch {
-	case c.Member == "" && age < conflictFresh:
-		return j.Add(addressConflict, n.Name, "%s; %s owns and defends the address", c.Seen, n.Name)
+	case c.JoinedAs != "":
+		p := j.Add(pastConflict, n.Name, "%s; that machine has since joined as %s", c.Seen, c.JoinedAs)
+		p.Fix = ""
+		return p
 	case c.Member == "":
-		return j.Add(pastConflict, n.Name, "%s; %s owns and defends the address", c.Seen, n.Name)
+		return j.addStranger(n, c, age)
 	case age >= conflictFresh, inContact && age >= overlapFresh:
 		return j.Add(pastOverlap, n.Name, "%s and %s both answered for %s, last at %s", n.Name, c.Member, c.Address, display.UTC(c.Last))
 	}
 	p := j.Add(twoOwners, n.Name, "TWO NODES CLAIM %s: %s owns it, and %s", c.Address, n.Name, c.Seen)
 	p.Fix = "if this lasts, stop raftvip on " + c.Member + ", and check its interfaces"
 	return p
+}
+
+// addStranger judges the claim of a machine that is no member.
+func (j *judge) addStranger(n api.Node, c api.Claim, age time.Duration) *api.Problem {
+	kind, text := addressConflict, c.Seen
+	if age >= conflictFresh {
+		kind = pastConflict
+	}
+	if slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Owner == n.Name }) {
+		text += "; " + n.Name + " owns and defends the address"
+	}
+	p := j.Add(kind, n.Name, "%s", text)
+	switch {
+	case j.Config.Migrated:
+		p.Fix = "that machine may still run keepalived: to print the line that migrates it, run: raftvip migrate; otherwise " + p.Fix
+	case len(j.VRRP) > 0, hasVRRPMAC(c):
+		p.Fix = "that machine may run keepalived or another VRRP router: make it agree with this cluster (docs/hybrid.md), or " + p.Fix
+	}
+	return p
+}
+
+// hasVRRPMAC reports whether a claim came from a virtual router's MAC address (RFC 9568, section 7.3).
+func hasVRRPMAC(c api.Claim) bool {
+	return strings.HasPrefix(c.MAC, "00:00:5e:00:01:") || strings.HasPrefix(c.MAC, "00:00:5e:00:02:")
 }

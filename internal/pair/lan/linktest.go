@@ -165,7 +165,7 @@ func judge(t Target, peer Heard, frames []neighborFrame) (stranger string, err e
 		case slices.Contains(peer.MACs, f.mac):
 			answered = true
 		case !f.own && !vrrpMayServe:
-			stranger = fmt.Sprintf("%s, which is neither node, answers for %s on %s (proxy ARP or a duplicate address)", f.mac, t.Addr, t.Link)
+			stranger = fmt.Sprintf("%s, which is neither node, answers for %s on %s (a keepalived, proxy ARP or a duplicate address)", f.mac, t.Addr, t.Link)
 		}
 	}
 	switch {

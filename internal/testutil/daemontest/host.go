@@ -88,6 +88,12 @@ func (i inspector) ProbeConflict(ctx context.Context, _ string, ip netip.Addr) (
 	return mac, found, err
 }
 
+// AskMachine knows only the machines of the world.
+func (i inspector) AskMachine(ctx context.Context, _ vip.Link, mac net.HardwareAddr, _, ip netip.Addr) (bool, error) {
+	from, found, err := i.ProbeConflict(ctx, Link, ip)
+	return found && slices.Equal(from, mac), err
+}
+
 func (i inspector) Observe(ctx context.Context, _ string, ip netip.Addr, every time.Duration) (vip.Observation, error) {
 	return i.Reach(ctx, ip, every)
 }
