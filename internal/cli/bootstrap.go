@@ -125,6 +125,25 @@ func ownPort(id store.Identity, c *config.Config) error {
 
 const alreadyANode = `this machine is already a node: see "raftvip status"; to start again, run: raftvip reset`
 
+// refuseOwnToken keeps a member from being told to reset, because its operator has pasted the line into the wrong terminal.
+// prepare reports all that cannot be read here.
+func refuseOwnToken(g *globals, token pki.Token) error {
+	c, _, err := g.settings().LoadConfig()
+	if err != nil {
+		return nil
+	}
+	id, secret, _, err := store.PeekDataDir(c.Raft.DataDir)
+	if err != nil || datafiles.HasLeft(c.Raft.DataDir, id.NodeID) {
+		return nil
+	}
+	authority, err := pki.NewAuthority(secret)
+	if err != nil || authority.Pin() != token.Pin {
+		return nil
+	}
+	return api.WithHint(fmt.Errorf("this machine is already node %s of the cluster that made this token", id.Name),
+		`paste the line on the machine that is to join; if this node does not work, "raftvip status" says what to do`)
+}
+
 func otherCluster(err *store.OtherClusterError) error {
 	switch {
 	case datafiles.HasLeft(err.Path, err.Existing.NodeID):
@@ -395,6 +414,9 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	address := advertise.WithPort(host)
 	if err := state.CheckAddress(address); err != nil {
 		return usageError{fmt.Errorf("join: %w", err)}
+	}
+	if err := refuseOwnToken(g, token); err != nil {
+		return err
 	}
 	data, c, err := n.prepare(g)
 	if err != nil {
