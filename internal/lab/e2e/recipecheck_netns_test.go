@@ -3,10 +3,15 @@
 package e2e
 
 import (
+	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 // checkedHAProxy listens on all addresses, so that a node can check itself and its standby.
@@ -42,4 +47,19 @@ func (s *site) loseBackend() {
 	s.noticed(s.second, "fails on "+s.first.Name+" (status 503)")
 	s.awaitOwner(s.second)
 	s.prints(s.second, "raftvip history", "the check failed (status 503)")
+}
+
+func TestRecipeHAProxyTakesTheCheckOfItsPage(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	r := haproxyRecipe()
+	s := newSite(t, r, byRaftvip)
+	page := get[[]byte](t)(os.ReadFile(filepath.Join(repository, r.page)))
+	s.run(s.pair[0], string(regexp.MustCompile(`raftvip set --check \S+`).Find(page)))
+	for _, m := range s.pair {
+		s.prints(m, "raftvip set", "8404/health")
+		s.eventually("health on "+m.Name, func() error {
+			_, err := m.Must(s.ctx, "raftvip status --check")
+			return err
+		})
+	}
 }
