@@ -62,11 +62,12 @@ func (srv *Server) serviceStop(ctx context.Context, in api.ServiceStopRequest) (
 	return out, nil
 }
 
-// findServiceProblems names the members that would ignore a service that is down.
+// findServiceProblems names what would let a dead service pass unnoticed.
 func (srv *Server) findServiceProblems(found *verdict.List, s *state.State) {
 	if !slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return len(srv.servicesOf(t)) > 0 }) {
 		return
 	}
+	srv.findWrappers(found, s)
 	for _, r := range srv.Node.Reports() {
 		if n, ok := s.Nodes[r.NodeID]; ok && !n.Witness && r.Level < state.ServicesLevel {
 			found.Add(verdict.ServiceIgnored, n.Name, "%s runs an older raftvip, which keeps or takes the addresses although a tracked service is down", n.Name)
@@ -74,14 +75,39 @@ func (srv *Server) findServiceProblems(found *verdict.List, s *state.State) {
 	}
 }
 
-// serviceCaveats names the tracked services and the checks whose state says little.
-func (srv *Server) serviceCaveats(ctx context.Context) (out []doctor.Problem) {
-	var names []string
+// findWrappers names the tracked units that only start others, unless something else would notice the death of their servers.
+func (srv *Server) findWrappers(found *verdict.List, s *state.State) {
+	hasScripts := func(in *config.Instance) bool { return len(in.TrackScripts)+len(in.TrackProcesses) > 0 }
+	if s.Settings.Check != "" || s.Settings.Require != "" || slices.ContainsFunc(srv.File.Config().Instances, hasScripts) {
+		return
+	}
+	names := srv.trackedServices()
+	for _, name := range names {
+		instances := srv.Services.Wrapped(name)
+		if len(instances) > 0 && !tracksAny(names, instances) {
+			why, fix := service.WrapperCaveat(instances)
+			found.Add(verdict.ServiceWrapper, srv.Node.Self().Name, "service %s is a wrapper: %s", name, why).Fix = fix
+		}
+	}
+}
+
+func tracksAny(tracked, instances []string) bool {
+	return slices.ContainsFunc(instances, func(one string) bool { return slices.Contains(tracked, one) })
+}
+
+// trackedServices returns the services of all groups, sorted.
+func (srv *Server) trackedServices() (names []string) {
 	for _, t := range srv.Daemon.Groups() {
 		names = append(names, srv.servicesOf(t)...)
 	}
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		if why, fix := srv.Services.Caveat(ctx, name); why != "" {
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// serviceCaveats names the tracked services and the checks whose state says little.
+func (srv *Server) serviceCaveats(ctx context.Context) (out []doctor.Problem) {
+	names := srv.trackedServices()
+	for _, name := range names {
+		if why, fix := srv.Services.Caveat(ctx, name); why != "" && !tracksAny(names, srv.Services.Wrapped(name)) {
 			out = append(out, doctor.Problem{Seen: "service " + name + ": " + why, Do: fix})
 		}
 	}

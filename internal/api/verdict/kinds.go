@@ -136,6 +136,7 @@ var (
 	AddressUnverified = kind("address-unverified", warning, 0, testFromClient).warns("address")
 	RouteFailed       = kind("route-failed", warning, 0, "")
 	weakCheck         = kind("weak-check", warning, 0, "").warns("config")
+	ServiceWrapper    = kind("service-wrapper", warning, 0, "")
 	allSelected       = kind("all-selected", warning, 0, "if only one node may have that role, repair the application now; otherwise remove selects_owner")
 	standbyDrops      = kind("standby-drops", warning, 0, admitRealServer, noOwner, noneEligible, noCluster, ownerUnknown)
 	checkStale        = kind("check-stale", warning, 0, "")

@@ -92,9 +92,10 @@ func (u Unit) Caveat(name string) (why, fix string) {
 	case u.Absent():
 	case slices.Contains(containerEngines, name):
 		return "it stays up when a container dies", addCheck
-	case u.RemainAfterExit, u.Type == "oneshot":
-		return "it has RemainAfterExit=yes or Type=oneshot, so it can stay up when its server dies",
-			"track the unit of the server itself, such as postgresql@15-main, or " + addCheck
+	case len(u.Wrapped(name)) > 0:
+		return WrapperCaveat(u.Wrapped(name))
+	case u.outlivesItsServer():
+		return "it has RemainAfterExit=yes or Type=oneshot, so it can stay up when its server dies", "track the unit of the server itself, or " + addCheck
 	case u.RestartMode == "direct":
 		return "it has RestartMode=direct, so a crash is noticed only after seconds", "set RestartMode=normal with: systemctl edit " + name
 	case startsOnDemand:
