@@ -128,6 +128,8 @@ func TestOldPairDataDirectoriesOpen(t *testing.T) {
 		"23aa12c0-cloud": pair.Out,
 		"cbb6ade5-lan":   pair.Out, "cbb6ade5-register": pair.Shared, "cbb6ade5-service": pair.Out, "cbb6ade5-settings": pair.Out,
 		"cbb6ade5-cloud": pair.Out,
+		"d5290bb8-lan":   pair.Out, "d5290bb8-register": pair.Shared, "d5290bb8-service": pair.Out, "d5290bb8-settings": pair.Out,
+		"d5290bb8-cloud": pair.Out,
 	} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()

@@ -242,7 +242,7 @@ func requireCommit(t *testing.T, nodes ...*cluster.Node) {
 // TestOldDataDirectoriesOpen opens the data directories of each old version, finds all that the old
 // version reported, and runs the cluster from them.
 func TestOldDataDirectoriesOpen(t *testing.T) {
-	for _, version := range []string{"c9b7863", "262af67", "5ed6bda", "6c70adf5-voters", "663eb8be-voters", "55039196-voters", "65ed2457-voters", "0eb6eba4-voters", "23aa12c0-voters", "cbb6ade5-voters"} {
+	for _, version := range []string{"c9b7863", "262af67", "5ed6bda", "6c70adf5-voters", "663eb8be-voters", "55039196-voters", "65ed2457-voters", "0eb6eba4-voters", "23aa12c0-voters", "cbb6ade5-voters", "d5290bb8-voters"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			dir := unpack(t, "testdata/written/"+version+".tar.gz")
@@ -291,6 +291,10 @@ func TestOldBackupsRecover(t *testing.T) {
 		"cbb6ade5-lan/lb1.backup", "cbb6ade5-lan/lb2.backup", "cbb6ade5-register/lb1.backup", "cbb6ade5-register/lb2.backup",
 		"cbb6ade5-service/lb1.backup", "cbb6ade5-service/lb2.backup", "cbb6ade5-settings/lb1.backup", "cbb6ade5-settings/lb2.backup",
 		"cbb6ade5-cloud/lb1.backup", "cbb6ade5-cloud/lb2.backup",
+		"d5290bb8-voters/lb1.backup", "d5290bb8-voters/lb2.backup", "d5290bb8-voters/lb3.backup",
+		"d5290bb8-lan/lb1.backup", "d5290bb8-lan/lb2.backup", "d5290bb8-register/lb1.backup", "d5290bb8-register/lb2.backup",
+		"d5290bb8-service/lb1.backup", "d5290bb8-service/lb2.backup", "d5290bb8-settings/lb1.backup", "d5290bb8-settings/lb2.backup",
+		"d5290bb8-cloud/lb1.backup", "d5290bb8-cloud/lb2.backup",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
