@@ -14,13 +14,23 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        command: [.ci/run lint, .ci/run unit, .ci/run race, make vuln]
+        command: [.ci/run lint, .ci/run unit, .ci/run race]
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0} # the compatibility checks read old commits
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - run: ${{ matrix.command }}
+
+  # The newest patch release of Go has its security fixes, and builds what is published.
+  vuln:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version: "1.26", check-latest: true}
+      - run: make vuln
 
   # These stages need root, Debian's programs, network namespaces and cgroups.
   debian:

@@ -7,7 +7,7 @@ import (
 )
 
 func TestDocsNameThisRelease(t *testing.T) {
-	number := strings.TrimSuffix(Version, "-dev")
+	number, _, _ := strings.Cut(Version, "-")
 	for page, want := range map[string]string{"CHANGELOG.md": "\n## " + number + " ", "docs/upgrading.md": "\n| " + number + " |"} {
 		text, err := os.ReadFile("../../../" + page)
 		if err != nil {
