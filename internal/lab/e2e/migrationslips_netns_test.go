@@ -25,6 +25,8 @@ type slipSite struct {
 func newSlipSite(t *testing.T, layout slips.Layout, six bool, more ...string) slipSite {
 	s := slipSite{newFleet(t, layout.Machines), documentedVIP}
 	must(t, s.lab.RouteVia(s.ctx, s.lab.Client(0)))
+	// Generators and SysV scripts would take most of the processor time of each "systemctl enable".
+	s.runAll("rm -f /etc/init.d/keepalived /usr/lib/systemd/system-generators/*")
 	s.installPatient()
 	if six {
 		s.vip = s.lab.VIP6(100)
@@ -45,8 +47,9 @@ func newSlipSite(t *testing.T, layout slips.Layout, six bool, more ...string) sl
 
 // reset returns to a site that only keepalived has served.
 func (s slipSite) reset() {
-	s.runAll("systemctl stop raftvip; systemctl reset-failed; if test -e /etc/raftvip/migrated.conf; then raftvip migrate --undo --force; fi")
-	s.runAll("rm -rf /var/lib/raftvip.undone-* && systemctl enable --now keepalived")
+	s.runAll("systemctl stop --no-block raftvip")
+	s.runAll(`systemctl stop raftvip && rm -rf /var/lib/raftvip* /etc/raftvip/migrated.conf /etc/systemd/system/keepalived.service.d &&
+		systemctl disable --no-reload raftvip && systemctl enable keepalived && systemctl reset-failed && systemctl start keepalived`)
 	s.waitOwner(s.vip, s.machines[slips.Master])
 }
 
