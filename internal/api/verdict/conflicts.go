@@ -47,7 +47,7 @@ func (j *judge) addClaim(n api.Node, c api.Claim) *api.Problem {
 		return j.Add(pastOverlap, n.Name, "%s and %s both answered for %s, last at %s", n.Name, c.Member, c.Address, display.UTC(c.Last))
 	}
 	p := j.Add(twoOwners, n.Name, "TWO NODES CLAIM %s: %s owns it, and %s", c.Address, n.Name, c.Seen)
-	p.Fix = "if this lasts, stop raftvip on " + c.Member + ", and check its interfaces"
+	p.Fix = "if keepalived on " + c.Member + " has this address, stop and disable it; otherwise, if this lasts, stop raftvip there, and check its interfaces"
 	return p
 }
 
