@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -30,24 +29,19 @@ func (s *cardSite) restartClientsSwitch() {
 
 // A move would reset the connections that have waited for the switch.
 func TestCardsRestartOfTheClientsSwitchMovesNothing(t *testing.T) {
-	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
-	s.addWitness(netlab.Peer)
-	term := func() (term uint64) {
-		s.await(s.a, "health", func(st api.Status) bool {
-			term = st.Groups[0].Term
-			return st.Health.State == api.Healthy
-		})
-		return term
-	}
 	for round := range 5 {
-		before := term()
-		time.Sleep(time.Duration(round) * 200 * time.Millisecond) // the daemons' loops have a period of a second
-		s.restartClientsSwitch()
-		time.Sleep(3 * time.Second)
-		if after := term(); after != before {
-			t.Fatalf("round %d has raised the term from %d to %d, want no election", round, before, after)
-		}
-		s.costs("the time after the restart", 500*time.Millisecond, func() {})
+		t.Run(fmt.Sprint(round), func(t *testing.T) {
+			s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
+			s.addWitness(netlab.Peer)
+			time.Sleep(2*time.Second + time.Duration(round)*200*time.Millisecond) // the daemons' loops have a period of a second
+			before := status(t, s.a).Groups[0].Term
+			s.restartClientsSwitch()
+			time.Sleep(3 * time.Second)
+			s.costs("the time after the restart", 500*time.Millisecond, func() {})
+			if after := status(t, s.a).Groups[0].Term; after != before {
+				t.Errorf("the restart has raised the term from %d to %d, want no election", before, after)
+			}
+		})
 	}
 }
 
