@@ -27,6 +27,7 @@ func TestStatusPageFollowsAFailover(t *testing.T) {
 	b.shows("h1", "healthy", "lb1 serves 10.99.0.100")
 	b.shows("#groups", "10.99.0.100/24", "on lb1")
 	b.shows("#nodes", "108 = 102 + 6 chk_haproxy", "script chk_haproxy", "announcer probe lb", "delivers here")
+	checkMaintenance(t, c, b)
 	b.eval(`getSelection().selectAllChildren(document.querySelector("#groups code"))`)
 
 	for _, n := range c.Nodes {
@@ -59,8 +60,6 @@ func TestStatusPageFollowsAFailover(t *testing.T) {
 		must(t, os.Remove(filepath.Join(n.Dir, "down")))
 		b.await(fmt.Sprintf(`!latest.status.nodes.find((n) => n.name === %q).checks[0].degraded`, n.Name))
 	}
-
-	checkMaintenance(t, c, b)
 
 	b.shows("#history", shownFailover(t, c, b).Reason)
 	b.shows("#timeline", "lb1 from", "lb2 from", "gap: ")

@@ -73,7 +73,7 @@ func (t *tracked) see(marker, now time.Time) {
 	if !t.marker.IsZero() {
 		t.lastRun = now.Sub(t.marker)
 	}
-	ranUntracked := t.marker.IsZero() && t.shown.Checking && t.answer.settledUp()
+	ranUntracked := !t.setUp && t.answer.settledUp() && t.answer.marker.IsZero()
 	t.marker, t.stall, t.seenAt, t.listened = marker, stall{}, time.Time{}, false
 	t.askBy(now.Add(askSoon))
 	if !marker.IsZero() {
