@@ -64,8 +64,8 @@ func (f files) agents(cloud machine.Platform, link string) (found []Agent) {
 	if f.exist("etc/systemd/system/*.wants/nm-cloud-setup.*") {
 		found = append(found, Agent{"nm-cloud-setup", "run: systemctl disable --now nm-cloud-setup.service nm-cloud-setup.timer"})
 	}
-	if ifcfg := "etc/sysconfig/network/ifcfg-" + link; f.setting("CLOUD_NETCONFIG_MANAGE", ifcfg) == "yes" {
-		found = append(found, Agent{"cloud-netconfig", "set CLOUD_NETCONFIG_MANAGE=no in /" + ifcfg})
+	if file := f.cloudNetconfig(link); file != "" {
+		found = append(found, Agent{"cloud-netconfig", "set CLOUD_NETCONFIG_MANAGE=no in /" + file})
 	}
 	return found
 }
@@ -78,6 +78,20 @@ func (f files) cloudInit(keys ...string) bool {
 	setting := func(key string) string { return f.setting(key, "etc/cloud/cloud.cfg", "etc/cloud/cloud.cfg.d/*.cfg") }
 	return f.exist("etc/cloud/cloud.cfg") && !f.exist("etc/cloud/cloud-init.disabled") && setting("config") != "disabled" &&
 		!slices.ContainsFunc(keys, func(key string) bool { return off(setting(key)) })
+}
+
+// cloudNetconfig returns the file in which to turn SUSE's agent off, or "" if it leaves the interface alone.
+// With wicked it reads the interface's file. With NetworkManager, as on SLES 16, it reads its defaults.
+func (f files) cloudNetconfig(link string) string {
+	const key, defaults = "CLOUD_NETCONFIG_MANAGE", "etc/default/cloud-netconfig"
+	ifcfg := "etc/sysconfig/network/ifcfg-" + link
+	switch {
+	case !f.exist("etc/systemd/system/*.wants/NetworkManager.service") && f.setting(key, ifcfg) == "yes":
+		return ifcfg
+	case !f.exist("etc/systemd/system/*.wants/wicked.service") && f.setting(key, "usr/"+defaults, defaults) == "yes":
+		return defaults
+	}
+	return ""
 }
 
 // ocid reports whether Oracle's agent configures interfaces. Each of its sections has a key "enabled".

@@ -25,6 +25,7 @@ func TestGuestAgentsAreFoundByTheirFiles(t *testing.T) {
 		{"Google's guest agent", machine.GoogleCloud, file{"usr/bin/google_guest_agent", ""}, file{"etc/default/instance_configs.cfg", "[NetworkInterfaces]\nip_forwarding = false\n"}},
 		{"nm-cloud-setup", machine.AWS, file{"etc/systemd/system/timers.target.wants/nm-cloud-setup.timer", ""}, file{}},
 		{"cloud-netconfig", machine.Azure, file{"etc/sysconfig/network/ifcfg-eth0", "CLOUD_NETCONFIG_MANAGE='yes'"}, file{"etc/sysconfig/network/ifcfg-eth0", "CLOUD_NETCONFIG_MANAGE=no"}},
+		{"cloud-netconfig", machine.AWS, file{"usr/etc/default/cloud-netconfig", `CLOUD_NETCONFIG_MANAGE="yes"`}, file{"etc/default/cloud-netconfig", "CLOUD_NETCONFIG_MANAGE=no"}},
 	} {
 		root := fstest.MapFS{tt.enables.name: {Data: []byte(tt.enables.text)}, "sys/class/net/eth0/mtu": {}, "sys/class/net/lo/mtu": {}}
 		if got := Agents(root, tt.cloud, "eth0"); len(got) != 1 || got[0].Name != tt.agent || !strings.Contains(got[0].Stop, tt.disables.name) {
@@ -41,6 +42,28 @@ func TestGuestAgentsAreFoundByTheirFiles(t *testing.T) {
 		}
 		if got := Agents(root, tt.cloud, "eth0"); len(got) != 0 {
 			t.Errorf("%s, stopped: got %q", tt.agent, got)
+		}
+	}
+}
+
+func TestCloudNetconfigReadsTheFilesOfTheNetworkService(t *testing.T) {
+	const defaults, ifcfg = "etc/default/cloud-netconfig", "etc/sysconfig/network/ifcfg-eth0"
+	for _, tt := range []struct {
+		service, on, off string
+		found            bool
+	}{
+		{"wicked", defaults, ifcfg, false},
+		{"wicked", ifcfg, defaults, true},
+		{"NetworkManager", defaults, ifcfg, true},
+		{"NetworkManager", ifcfg, defaults, false},
+	} {
+		root := fstest.MapFS{
+			"etc/systemd/system/multi-user.target.wants/" + tt.service + ".service": {},
+			tt.on:  {Data: []byte("CLOUD_NETCONFIG_MANAGE=yes")},
+			tt.off: {Data: []byte("CLOUD_NETCONFIG_MANAGE=no")},
+		}
+		if got := Agents(root, machine.AWS, "eth0"); len(got) > 0 != tt.found {
+			t.Errorf("%+v: got %q", tt, got)
 		}
 	}
 }

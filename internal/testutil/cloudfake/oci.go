@@ -1,6 +1,7 @@
 package cloudfake
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
@@ -19,13 +20,16 @@ import (
 // /machine/NAME. The VNIC of each has the name of the machine.
 type OCI struct {
 	Cloud
-	private []*ociPrivate
+	// EmptyPages is the number of pages without items that come before each item of a list, as Oracle allows.
+	// With 0, a list has one page. Set it before the first request.
+	EmptyPages int
+	private    []*ociPrivate
 }
 
 type ociPrivate struct {
 	ID      string `json:"id"`
 	Address string `json:"ipAddress"`
-	VNIC    string `json:"vnicId"`
+	VNIC    string `json:"vnicId,omitempty"`
 	Subnet  string `json:"subnetId"`
 	Primary bool   `json:"isPrimary"`
 	changes int
@@ -65,11 +69,44 @@ func NewOCI(secondary ...string) *OCI {
 				all = append(all, p)
 			}
 		}
-		return ok(all)
+		return c.page(all, r.FormValue("page"))
 	}))
 	c.handle("GET /20160918/privateIps/{id}", signed(c.one))
 	c.handle("PUT /20160918/privateIps/{id}", signed(c.one))
 	return c
+}
+
+// page returns one page of a list. Its token is the number of the page.
+func (c *OCI) page(all []*ociPrivate, token string) answer {
+	if c.EmptyPages == 0 {
+		return ok(all)
+	}
+	number, err := strconv.Atoi(cmp.Or(token, "0"))
+	if err != nil || number < 0 {
+		return failed(http.StatusBadRequest, "InvalidParameter", "Invalid page")
+	}
+	item, isEmpty := number/(c.EmptyPages+1), number%(c.EmptyPages+1) < c.EmptyPages
+	if item >= len(all) {
+		return ok(all[:0])
+	}
+	a := ok(all[item : item+1])
+	if isEmpty {
+		a = ok(all[:0])
+	}
+	a.header = http.Header{"Opc-Next-Page": {strconv.Itoa(number + 1)}}
+	return a
+}
+
+// Detach leaves an address without a VNIC, which only a reserved one survives.
+func (c *OCI) Detach(address string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.private {
+		if p.Address == address {
+			p.VNIC = ""
+			p.changes++
+		}
+	}
 }
 
 // ociRole is what an instance proves its role with, and the token that it gets for that.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"strings"
 	"time"
@@ -120,13 +121,40 @@ func metadata(ctx context.Context, c message.Cloud, client *http.Client, path st
 // ask sends a request, decodes the response into into, and returns its version. With match, the API
 // refuses a change if the resource has another version.
 func (a *api) ask(ctx context.Context, attempt, method, path, match string, body, into any) (etag string, err error) {
+	header, err := a.send(ctx, attempt, method, path, match, body, into)
+	return header.Get("Etag"), err
+}
+
+// maxPages ends a list that a faulty server continues for ever.
+const maxPages = 100
+
+// list returns the private addresses that match a query. Even an empty page can have a successor.
+func (a *api) list(ctx context.Context, attempt string, query url.Values) (all []private, _ error) {
+	for range maxPages {
+		var page []private
+		header, err := a.send(ctx, attempt, http.MethodGet, "/privateIps?"+query.Encode(), "", nil, &page)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, page...)
+		next := header.Get("Opc-Next-Page")
+		if next == "" {
+			return all, nil
+		}
+		query.Set("page", next)
+	}
+	return nil, cloud.Fault(attempt, fmt.Errorf("the list has more than %d pages", maxPages), message.Retryable)
+}
+
+// send is ask, and returns all headers of the response.
+func (a *api) send(ctx context.Context, attempt, method, path, match string, body, into any) (http.Header, error) {
 	header := http.Header{}
 	if match != "" {
 		header.Set("If-Match", match)
 	}
 	answer, content, err := cloud.SendJSON(ctx, a.client, attempt, method, a.base+path, header, body)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	if answer.StatusCode != http.StatusOK {
 		var says struct{ Code, Message string }
@@ -136,12 +164,12 @@ func (a *api) ask(ctx context.Context, attempt, method, path, match string, body
 		if says.Code == "NotAuthorizedOrNotFound" {
 			class = message.Auth
 		}
-		return "", cloud.Fault(attempt, fmt.Errorf("%s %s: %s", answer.Status, says.Code, says.Message), class)
+		return nil, cloud.Fault(attempt, fmt.Errorf("%s %s: %s", answer.Status, says.Code, says.Message), class)
 	}
 	if into != nil {
 		if err := json.Unmarshal(content, into); err != nil {
-			return "", cloud.Fault(attempt, fmt.Errorf("read the answer: %w", err), message.Retryable)
+			return nil, cloud.Fault(attempt, fmt.Errorf("read the answer: %w", err), message.Retryable)
 		}
 	}
-	return answer.Header.Get("Etag"), nil
+	return answer.Header, nil
 }

@@ -61,9 +61,8 @@ const maxSecondary = 64
 
 // checkRoom checks that a VNIC can have the addresses, together with those of other instances.
 func (a *api) checkRoom(ctx context.Context, to vnic, wanted []string, beside []message.Address) error {
-	var listed []private
-	query := url.Values{"vnicId": {to.ID}, "limit": {"100"}}
-	if _, err := a.ask(ctx, "list the addresses of "+to.ID, http.MethodGet, "/privateIps?"+query.Encode(), "", nil, &listed); err != nil {
+	listed, err := a.list(ctx, "list the addresses of "+to.ID, url.Values{"vnicId": {to.ID}, "limit": {"100"}})
+	if err != nil {
 		return err
 	}
 	var has, others []string
@@ -179,12 +178,11 @@ func (a *api) find(ctx context.Context, vnic string, ip netip.Addr) (private, er
 	if _, err := a.ask(ctx, attempt, http.MethodGet, "/vnics/"+vnic, "", nil, &in); err != nil {
 		return private{}, err
 	}
-	var all []private
-	query := url.Values{"subnetId": {in.Subnet}, "ipAddress": {ip.String()}}
-	if _, err := a.ask(ctx, attempt, http.MethodGet, "/privateIps?"+query.Encode(), "", nil, &all); err != nil {
+	all, err := a.list(ctx, attempt, url.Values{"subnetId": {in.Subnet}, "ipAddress": {ip.String()}})
+	if err != nil {
 		return private{}, err
 	}
-	if len(all) == 0 { // Oracle deletes an address that is unassigned, or whose instance is terminated
+	if len(all) == 0 { // Oracle deletes an ephemeral address that is unassigned, or whose instance is terminated
 		return private{}, &message.Error{Class: message.Config, Deleted: true, Text: fmt.Sprintf(
 			"%s: the subnet has no such address; if it had a reserved public IP, assign that again after you create the address with: "+
 				"oci network vnic assign-private-ip --vnic-id %s --ip-address %s", attempt, vnic, ip)}
@@ -193,7 +191,6 @@ func (a *api) find(ctx context.Context, vnic string, ip netip.Addr) (private, er
 	if one.Primary {
 		return one, cloud.Fault(attempt, errors.New("it is the primary address of a VNIC and cannot be moved"), message.Config)
 	}
-	var err error
 	one.ETag, err = a.ask(ctx, attempt, http.MethodGet, "/privateIps/"+one.ID, "", nil, &one)
 	return one, err
 }

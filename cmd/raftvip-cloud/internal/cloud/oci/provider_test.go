@@ -77,3 +77,36 @@ func TestReportsADeletedAddress(t *testing.T) {
 	n.Refuses(message.Config, "--vnic-id a --ip-address 10.0.0.50", address)
 	n.Refuses(message.Config, "reserved public IP", address)
 }
+
+func startAt(t *testing.T, f *cloudfake.OCI) *cloudtest.Node {
+	at := cloudtest.Serve(t, f)
+	t.Setenv("OCI_SDK_AUTH_CLIENT_REGION_URL", at)
+	return cloudtest.Start(t, cloud.Maker{New: oci.New, Reads: oci.Reads}, message.Cloud{Endpoint: at, Metadata: at + "/machine/a"})
+}
+
+func TestReadsAllPagesOfAList(t *testing.T) {
+	f := cloudfake.NewOCI("10.0.0.50", "10.0.0.51", "10.0.0.52")
+	f.EmptyPages = 2
+	n := startAt(t, f)
+	n.Takes(1, cloudtest.Addresses("10.0.0.51", 2, "private_ip")...)
+	cloudtest.Holds(t, f, "a", "10.0.0.51", "10.0.0.52")
+	n.Overflows("allows 64", cloudtest.Address("10.0.0.50", "private_ip"), cloudtest.Addresses("10.0.0.100", 62, "private_ip")...)
+	n.Refuses(message.Config, "no such address", cloudtest.Address("10.0.0.60", "private_ip"))
+}
+
+func TestEndlessListIsNoDeletedAddress(t *testing.T) {
+	f := cloudfake.NewOCI("10.0.0.50")
+	f.EmptyPages = 1000
+	if a := startAt(t, f).Ask(message.Observe, cloudtest.Address("10.0.0.50", "private_ip")); a.OK || a.Error.Deleted || a.Error.Class != message.Retryable {
+		t.Errorf("Observe gives %#v, want an error that is retried", a.Error)
+	}
+}
+
+func TestTakesAReservedAddressThatHasNoVNIC(t *testing.T) {
+	f, address := cloudfake.NewOCI("10.0.0.50"), cloudtest.Address("10.0.0.50", "private_ip")
+	f.Detach("10.0.0.50")
+	n := startAt(t, f)
+	n.Sees(false, address)
+	n.Takes(1, address)
+	cloudtest.Holds(t, f, "a", "10.0.0.50")
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/gophercloud/gophercloud/v2"
 	"github.com/gophercloud/gophercloud/v2/openstack"
 	"github.com/gophercloud/gophercloud/v2/openstack/config/clouds"
+	"gopkg.in/yaml.v2"
 
 	"github.com/raftvip/raftvip/cmd/raftvip-cloud/internal/cloud"
 	"github.com/raftvip/raftvip/internal/announce/driver"
@@ -43,8 +44,13 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	if err != nil {
 		return nil, err
 	}
+	name := cmp.Or(c.Profile, "openstack")
+	if lacksAuth(b, name) {
+		return nil, cloud.Fault("read credentials "+c.Credentials,
+			fmt.Errorf("cloud %q has no auth section; indent auth_url and the credentials below its key auth", name), message.Config)
+	}
 	// What is in the file counts, not the environment or other files.
-	options := []clouds.ParseOption{clouds.WithCloudsYAML(bytes.NewReader(b)), clouds.WithCloudName(cmp.Or(c.Profile, "openstack")), clouds.WithRegion(c.Region)}
+	options := []clouds.ParseOption{clouds.WithCloudsYAML(bytes.NewReader(b)), clouds.WithCloudName(name), clouds.WithRegion(c.Region)}
 	if c.Endpoint != "" {
 		options = append(options, clouds.WithIdentityEndpoint(c.Endpoint))
 	}
@@ -59,6 +65,16 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 	own := *client
 	own.Timeout = 10 * time.Second // the library looks for the network service without a deadline
 	return &Provider{client: &own, moving: cloud.NewChangeLock(), auth: auth, where: where, metadata: strings.TrimRight(cmp.Or(c.Metadata, "http://169.254.169.254"), "/")}, nil
+}
+
+// lacksAuth finds the one mistake at which clouds.Parse panics. That function reports all others.
+func lacksAuth(file []byte, name string) bool {
+	var all clouds.Clouds
+	if yaml.Unmarshal(file, &all) != nil {
+		return false
+	}
+	entry, found := all.Clouds[name]
+	return found && entry.AuthInfo == nil
 }
 
 // Reads reports whether a request is a login, or an update with which Preflight asks for permission.

@@ -3,6 +3,7 @@ package openstack_test
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -83,4 +84,17 @@ func TestConcurrentMovesKeepAllAllowedAddressPairs(t *testing.T) {
 	}
 	running.Wait()
 	cloudtest.Holds(t, f, "a", "10.0.0.50", "10.0.0.51", "10.0.0.52")
+}
+
+func TestCloudWithoutAuthSectionIsAnError(t *testing.T) {
+	for _, text := range []string{
+		"clouds:\n  openstack:\n    auth:\n    auth_url: https://identity.example.net/v3\n",
+		"clouds:\n  openstack:\n    region_name: one\n",
+		"clouds:\n  openstack:\n",
+	} {
+		_, err := openstack.New(t.Context(), cloudtest.WithFile(t, message.Cloud{Credentials: text}), http.DefaultClient)
+		if !cloud.Is(err, message.Config) || !strings.Contains(err.Error(), "no auth section") {
+			t.Errorf("New with %q: got %v, want an error about the auth section", text, err)
+		}
+	}
 }
