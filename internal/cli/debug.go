@@ -125,8 +125,9 @@ func (g *globals) evidence(cmd *cobra.Command) []piece {
 var urlQuery = regexp.MustCompile(`(https?://[^\s"?]*\?)(?:[^\s"\\]|\\u)+`)
 
 // sudoDetails matches what sudo logs of a check or a hook from its variables on, or after the name of its program.
-// sudo continues a long command on further lines.
-var sudoDetails = regexp.MustCompile(`(sudo(?:-rs)?(?:\[\d+\])?: .*?(?:ENV=|COMMAND=\S+ |\(command continued\) )).*`)
+// sudo continues a long command on further lines, which sudo-rs begins with "[...]".
+// journalctl indents what follows a line break in a message.
+var sudoDetails = regexp.MustCompile(`(sudo(?:-rs)?(?:\[\d+\])?: .*?(?:ENV=|COMMAND=\S+ |\(command continued\) |\[\.\.\.\] )).*(?:\n .*)*`)
 
 // writeBundle writes the pieces as files of one directory. One that cannot be had has the
 // reason in its place.

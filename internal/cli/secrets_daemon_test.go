@@ -68,6 +68,10 @@ func TestBundleOmitsWhatSudoLogsOfAHook(t *testing.T) {
 	const journal = `lb1 sudo[812]:     root : PWD=/ ; USER=redis ; COMMAND=/usr/bin/redis-cli -a HUSH replicaof no one
 lb1 sudo[813]:     root : PWD=/ ; USER=postgres ; ENV=PGPASSWORD=HUSH ; COMMAND=/usr/bin/psql
 lb1 sudo[813]:     root : (command continued) --password HUSH COMMAND=x y
+lb1 sudo-rs[815]: root : PWD=/ ; USER=redis ; COMMAND=/usr/bin/redis-cli --eval long [...]
+lb1 sudo-rs[815]: [...]  -a HUSH
+                  HUSH after a line break
+lb1 sudo[816]: [...] HUSH
 lb1 sudo[814]:     root : PWD=/ ; USER=root ; COMMAND=/usr/bin/true
 lb1 raftvip[7]: another line`
 	programs := t.TempDir()
