@@ -3,6 +3,7 @@ package sched
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"strconv"
 
@@ -18,12 +19,42 @@ func Apply(s Settings) error {
 			errs = append(errs, fmt.Errorf("lock memory: %w", err))
 		}
 	}
-	if s.Nice != 0 || s.RealTime != 0 {
-		if err := eachThread(func(tid int) error { return s.thread(tid) }); err != nil {
-			errs = append(errs, fmt.Errorf("set priority: %w", err))
+	return errors.Join(append(errs, s.applyPriority())...)
+}
+
+// applyPriority uses the nice value if a real-time priority is not wanted or is refused. With
+// CONFIG_RT_GROUP_SCHED, the kernel refuses it even to root in a control group without real-time budget.
+func (s Settings) applyPriority() (err error) {
+	if s.RealTime != 0 {
+		attr := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: uint32(s.RealTime)}
+		if err = eachThread(func(tid int) error { return unix.SchedSetAttr(tid, attr, 0) }); err == nil {
+			return nil
 		}
+		err = fmt.Errorf("set real-time priority: %w", err)
 	}
-	return errors.Join(errs...)
+	if s.Nice == 0 {
+		return err
+	}
+	if niceErr := eachThread(func(tid int) error { return unix.Setpriority(unix.PRIO_PROCESS, tid, s.Nice) }); niceErr != nil {
+		return errors.Join(err, fmt.Errorf("set nice value: %w", niceErr))
+	}
+	if err != nil {
+		return fmt.Errorf("%w; %s=%d applies instead", err, EnvNice, s.Nice)
+	}
+	return nil
+}
+
+// Current returns the priority of the process, which is that of its most urgent thread. It leaves LockMemory false.
+func Current() (Settings, error) {
+	s := Settings{Nice: math.MaxInt}
+	err := eachThread(func(tid int) error {
+		attr, err := unix.SchedGetAttr(tid, 0)
+		if err == nil {
+			s.RealTime, s.Nice = max(s.RealTime, int(attr.Priority)), min(s.Nice, int(attr.Nice))
+		}
+		return err
+	})
+	return s, err
 }
 
 func lockMemory() error {
@@ -34,14 +65,6 @@ func lockMemory() error {
 	}
 	// Without MCL_ONFAULT all of Go's reserved address space would be filled.
 	return unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT)
-}
-
-func (s Settings) thread(tid int) error {
-	if s.RealTime != 0 {
-		a := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: uint32(s.RealTime)}
-		return unix.SchedSetAttr(tid, a, 0)
-	}
-	return unix.Setpriority(unix.PRIO_PROCESS, tid, s.Nice)
 }
 
 // eachThread calls f for every thread of the process, because priority is per thread. A new thread

@@ -1,10 +1,12 @@
 package sched
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -101,4 +103,32 @@ func TestChildrenDoNotInheritAHighPriority(t *testing.T) {
 		}
 	}()
 	<-done
+}
+
+// TestNiceValueAppliesIfRealTimeIsRefused runs in a process of its own, which gives its privileges up.
+func TestNiceValueAppliesIfRealTimeIsRefused(t *testing.T) {
+	const child = "RAFTVIP_SCHED_TEST"
+	if os.Getenv(child) != "1" {
+		cmd := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.v")
+		cmd.Env = append(os.Environ(), child+"=1")
+		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS") {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return
+	}
+	err := unix.Setrlimit(unix.RLIMIT_RTPRIO, &unix.Rlimit{})
+	if err == nil && os.Geteuid() == 0 {
+		const nobody = 65534
+		err = syscall.Setuid(nobody)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	wanted := Settings{RealTime: 1, Nice: 19}
+	if err := Apply(wanted); !errors.Is(err, unix.EPERM) {
+		t.Errorf("Apply(%+v) = %v, want a refusal", wanted, err)
+	}
+	if got, err := Current(); err != nil || got != (Settings{Nice: 19}) {
+		t.Errorf("Current() = %+v, %v; want only the nice value 19", got, err)
+	}
 }
