@@ -44,7 +44,16 @@ func (c *Child) Gather(ctx context.Context, s Subject) (Facts, error) {
 		return Facts{}, fmt.Errorf("examine the host in a child process: %w", err)
 	}
 	f.testDisk(s) // here, because a child that waits for a hung disk cannot be killed
+	f.readPriority()
 	return f, nil
+}
+
+// readPriority compares the priority of this process, the daemon, with the one that its environment asks for.
+func (f *Facts) readPriority() {
+	wanted, _ := sched.FromEnv(os.Getenv) // the daemon does not start with a bad value
+	if got, err := sched.Current(); err == nil && wanted.RealTime != 0 && got.RealTime == 0 {
+		f.RealTimeRefused, f.Nice = true, got.Nice
+	}
 }
 
 func (c *Child) run(ctx context.Context, s Subject) (f Facts, _ error) {

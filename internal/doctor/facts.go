@@ -76,6 +76,18 @@ type Facts struct {
 	RuleConflicts []Problem `json:"rule_conflicts,omitempty"`
 	// NoSocketDestroy means that the kernel cannot abort other programs' sockets.
 	NoSocketDestroy bool `json:"no_socket_destroy,omitempty"`
+	// VMACs are the interfaces that raftvip has made for virtual MAC addresses.
+	VMACs []VMAC `json:"vmacs,omitempty"`
+	// RealTimeRefused means that the daemon runs without the real-time priority that it has asked for.
+	// Nice is then its nice value.
+	RealTimeRefused bool `json:"real_time_refused,omitempty"`
+	Nice            int  `json:"nice,omitempty"`
+}
+
+// A VMAC is an interface of raftvip's own, with the rp_filter that is in effect on it.
+type VMAC struct {
+	Name     string `json:"name"`
+	RPFilter int    `json:"rp_filter"`
 }
 
 // An Interface is one network interface of a node.
@@ -233,6 +245,14 @@ func (f Facts) Validate() error {
 	}
 	if len(f.Services) > maxTexts {
 		return fmt.Errorf("%d services: must be at most %d", len(f.Services), maxTexts)
+	}
+	if len(f.VMACs) > maxInterfaces {
+		return fmt.Errorf("%d interfaces with a virtual MAC address: must be at most %d", len(f.VMACs), maxInterfaces)
+	}
+	for _, v := range f.VMACs {
+		if err := CheckInterfaceName(v.Name); err != nil {
+			return err
+		}
 	}
 	for _, i := range f.Interfaces {
 		if err := CheckInterfaceName(i.Name); err != nil {

@@ -22,6 +22,7 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
 	"github.com/raftvip/raftvip/internal/sys/tcpconn"
 	"github.com/raftvip/raftvip/internal/sys/tcpport"
+	"github.com/raftvip/raftvip/internal/sys/vmac"
 )
 
 // Gather checks this node. What cannot be checked is noted in the facts; the error
@@ -56,6 +57,9 @@ func gatherTables(s Subject) (Facts, error) {
 	f.Interfaces, f.Others, f.Missing = s.choose(all)
 	markShapers(f.Interfaces)
 	readSettings(f.Interfaces)
+	if f.VMACs, err = listVMACs(); err != nil {
+		return Facts{}, err
+	}
 	listeners, listenersErr := listListeners()
 	f.Services = services(s, listeners)
 	if systemctl.Booted() { // a container does not see the files of its host
@@ -80,6 +84,21 @@ func gatherTables(s Subject) (Facts, error) {
 	f.NoSocketDestroy = !s.Witness && !tcpconn.CanAbort()
 	f.LegacyTables = legacyTables()
 	return f, nil
+}
+
+// listVMACs returns raftvip's own interfaces. Those with a filter come first, in case there are too many to report.
+func listVMACs() (all []VMAC, _ error) {
+	links, err := nldump.Retry(netlink.LinkList)
+	if err != nil && !nldump.Interrupted(err) {
+		return nil, fmt.Errorf("list interfaces: %w", err)
+	}
+	for _, l := range links {
+		if name := l.Attrs().Name; vmac.Ours(l) && CheckInterfaceName(name) == nil {
+			all = append(all, VMAC{name, effective("rp_filter", name)})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b VMAC) int { return b.RPFilter - a.RPFilter })
+	return all[:min(len(all), maxInterfaces)], nil
 }
 
 // markShapers sets Interface.Shaper. It only selects advice, so an incomplete list will do.

@@ -18,9 +18,11 @@ func judgeNode(f Facts) []Finding {
 	n.addresses(f)
 	n.service(f)
 	n.sysctls(f)
+	n.vmacs(f)
 	n.firewall(f)
 	n.guard(f)
 	n.privileges(f)
+	n.priority(f)
 	n.clock(f)
 	n.disk(f)
 	n.file(f)
@@ -141,6 +143,18 @@ func (n *notes) sysctls(f Facts) {
 	}
 }
 
+// vmacs judges the reverse path filter of raftvip's own interfaces. The route back to a sender uses the parent interface.
+func (n *notes) vmacs(f Facts) {
+	for _, v := range f.VMACs {
+		if v.RPFilter == 0 {
+			n.add(CheckSysctl, v.Name, OK, "", "rp_filter is 0")
+			continue
+		}
+		n.add(CheckSysctl, v.Name, Fail, onThatNode+sysctl.Command(sysctl.OfInterface("all", "rp_filter")+"=0", sysctl.OfInterface(v.Name, "rp_filter")+"=0"),
+			"rp_filter is %d, although raftvip sets 0: the kernel drops packets to this virtual MAC address", v.RPFilter)
+	}
+}
+
 // arpIgnore judges arp_ignore (ip-sysctl), which can keep an owner from answering.
 func (n *notes) arpIgnore(i Interface, do string) {
 	var alone []string
@@ -240,6 +254,18 @@ func (n *notes) privileges(f Facts) {
 		n.add(CheckPrivileges, "", Fail, "run the daemon as root, or with the systemd unit", "missing %s: the node cannot add addresses to interfaces", lacks)
 	default:
 		n.add(CheckPrivileges, "", Warn, "grant the capability, as the systemd unit does", "missing %s: the guard cannot use eBPF", lacks)
+	}
+}
+
+func (n *notes) priority(f Facts) {
+	const refused = "the kernel refused the daemon a real-time priority, as it does without CAP_SYS_NICE, or with CONFIG_RT_GROUP_SCHED and no real-time budget"
+	switch {
+	case !f.RealTimeRefused:
+	case f.Nice < 0:
+		n.add(CheckPrivileges, "", OK, "", "%s; it runs with the nice value %d", refused, f.Nice)
+	default:
+		n.add(CheckPrivileges, "", Warn, "write RAFTVIP_NICE=-10 into /etc/default/raftvip, and restart raftvip on one node at a time; a container also needs SYS_NICE",
+			"%s: busy programs can delay the heartbeats", refused)
 	}
 }
 

@@ -28,6 +28,7 @@ func pastOutages() map[*siteKind][]siteCase {
 		peersSite:        {{restartSwitch, theOwner, deadPort}, {restartSwitch, theOwner, pulledCable.compared()}},
 		largeTablesSite:  {{runDoctor, theOwner, deadService}, {idleWhile, theOwner, powerLoss}},
 		privateCloudSite: {{noChore, theOwner, standbysSecondCable}},
+		redHatSite:       {{noChore, theOwner, deadService}},
 		twoLANsSite:      {{restartNetwork, theStandby, pulledCable}},
 		haproxyGuideSite: {{addInstance, theStandby, deadService}, {addLAN, theStandby, deadService}, {restartJournald, theStandby, powerLoss}},
 	}

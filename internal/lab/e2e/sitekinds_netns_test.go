@@ -34,7 +34,7 @@ type siteKind struct {
 	// hasPrivateBackend puts a backend on the second LAN. keepalived advertises there too.
 	hasPrivateBackend bool
 
-	inCloud, hasBackends, hasRegister, hasLargeTables bool
+	inCloud, hasBackends, hasRegister, hasLargeTables, isRedHat bool
 }
 
 var (
@@ -94,7 +94,7 @@ var siteKinds = []*siteKind{
 	{name: "a register", hasRegister: true, file: guideFile},
 	{name: "the standby has migrated", migrates: "lb2", file: guideFile},
 	{name: "the owner has migrated", migrates: "lb1", file: guideFile},
-	hybridSite, hostNamesSite, peersSite, privateCloudSite, largeTablesSite,
+	hybridSite, hostNamesSite, peersSite, privateCloudSite, largeTablesSite, redHatSite,
 }
 
 // hasFile reports whether raftvip reads the site's file.
@@ -248,8 +248,11 @@ func (w *week) setUp(s *site) {
 	}
 }
 
-// prepare gives a machine the names of its peers, and the means to reach its provider.
+// prepare gives a machine its distribution's habits, the names of its peers, and the means to reach its provider.
 func (w *week) prepare(m *netlab.Machine) {
+	if w.kind.isRedHat {
+		w.resembleRedHat(m)
+	}
 	if w.kind.hosts != nil {
 		hosts := "127.0.0.1 localhost\n"
 		for _, other := range w.pair {

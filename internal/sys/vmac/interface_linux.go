@@ -64,10 +64,12 @@ type Interface struct {
 	base  netlink.Link
 	holds []setting
 	lock  int
+	// stopKeeping ends the goroutines of keepSettings, or is nil.
+	stopKeeping func()
 }
 
 // Open makes the interface on the base and sets it up, after removing what a crash left
-// of it, virtual addresses included.
+// of it, virtual addresses included. The interface keeps its kernel settings until Close.
 func Open(base netlink.Link, s Spec) (i *Interface, err error) {
 	on := base.Attrs().Name
 	i = &Interface{spec: s, base: base, lock: -1}
@@ -114,10 +116,11 @@ func Open(base netlink.Link, s Spec) (i *Interface, err error) {
 	if err := netlink.LinkSetIP6AddrGenMode(link, addrGenNone); err != nil && !errors.Is(err, unix.EAFNOSUPPORT) {
 		return i, fmt.Errorf("set address generation of %s: %w", name, err)
 	}
-	for _, s := range ownSettings(name) {
-		if err := s.apply(); err != nil {
-			return i, err
-		}
+	if err := applyOwnSettings(name); err != nil {
+		return i, err
+	}
+	if i.stopKeeping, err = keepSettings(link); err != nil {
+		return i, fmt.Errorf("watch the settings of %s: %w", name, err)
 	}
 	if s.Down {
 		return i, nil
@@ -203,6 +206,10 @@ func (i *Interface) Exists() bool {
 // Close removes the interface and puts back what it changed. It may be called more
 // than once.
 func (i *Interface) Close() error {
+	if i.stopKeeping != nil {
+		i.stopKeeping()
+		i.stopKeeping = nil
+	}
 	var err error
 	if i.link != nil {
 		// By index, and only if that is still our interface.

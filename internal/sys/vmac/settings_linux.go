@@ -43,10 +43,20 @@ func ownSettings(name string) []setting {
 		// No address is made from the virtual MAC: every router would make the same.
 		{"ipv6/conf/" + name + "/accept_ra", "0"},
 		{"ipv6/conf/" + name + "/autoconf", "0"},
+		{"ipv6/conf/" + name + "/addr_gen_mode", strconv.Itoa(addrGenNone)},
 		// The removal of an address is reported by MLD, which turns the switch back to this machine.
 		// The repetition must come before the next master's last announcement, not up to 1 s later.
 		{"ipv6/conf/" + name + "/mldv2_unsolicited_report_interval", "10"},
 	}
+}
+
+func applyOwnSettings(name string) error {
+	for _, s := range ownSettings(name) {
+		if err := s.apply(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // apply gives the setting its value, unless it has it.
