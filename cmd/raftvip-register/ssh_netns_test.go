@@ -65,7 +65,7 @@ func TestSSHErrorsNameTheFix(t *testing.T) {
 		"ssh-keyscan -p 22 " + s.address:     {Key: d.Key, KnownHosts: other.KnownHosts},
 		"if the server was reinstalled":      {Key: d.Key, KnownHosts: private(t, s.address+" "+string(otherPublic))},
 		"pub to the authorized_keys of root": {Key: other.Key, KnownHosts: d.KnownHosts},
-		"ssh-keygen -t ed25519":              {Key: d.Key + "-missing", KnownHosts: d.KnownHosts},
+		"ssh-keygen -t ecdsa":                {Key: d.Key + "-missing", KnownHosts: d.KnownHosts},
 		"it must have mode 0600":             {Key: d.Key + ".pub", KnownHosts: d.KnownHosts},
 	} {
 		registertest.WantError(t, s.client(0, d.Location, local), want)

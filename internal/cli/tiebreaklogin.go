@@ -55,12 +55,43 @@ func (s sshSetup) run() error {
 		return err
 	}
 	s.g.progress(s.cmd, fmt.Sprintf("adding the nodes' keys to the authorized_keys of %s through your own ssh login", s.at.User))
-	if err = s.remotely(here.HostKey, line); err == nil {
+	if err := s.install(here.HostKey, line); err != nil {
+		return err
+	}
+	return s.verify(in)
+}
+
+// verify explains a server that has the nodes' keys, and still refuses them.
+func (s sshSetup) verify(in api.TiebreakLoginRequest) error {
+	var out api.TiebreakLogins
+	if err := ask(s.cmd, s.g, api.PathTiebreakLogin, in, &out); err != nil {
+		return err
+	}
+	for _, n := range out.Nodes {
+		if len(n.Refused) > 0 {
+			return api.WithHint(fmt.Errorf("%s still refuses the Ed25519 key of %s", s.at.Name, n.Name),
+				s.ecdsaAdvice()+"\notherwise the server's log says why it ignores the account's authorized_keys")
+		}
+	}
+	return nil
+}
+
+func (s sshSetup) ecdsaAdvice() string {
+	return fmt.Sprintf("a server in FIPS mode accepts no Ed25519 key; create an ECDSA key on both nodes:\n\n"+
+		"    ssh-keygen -t ecdsa -N '' -f %[1]s\n\n"+
+		"add both files %[1]s.pub to the authorized_keys of %[2]s, and repeat this command; key in the register block can name another file", register.DefaultKey, s.at.User)
+}
+
+// install runs the line on the server, or has the operator do so.
+func (s sshSetup) install(hostKey []byte, line string) error {
+	err := s.remotely(hostKey, line)
+	if err == nil {
 		return nil
 	}
 	paste := fmt.Sprintf("run this line on %s, as %s or as root", s.at.Host(), s.at.User)
 	if !interactive() {
-		return api.WithHint(fmt.Errorf("cannot install the nodes' keys: %w", err), paste+", and then repeat the command:\n\n"+line+"\n")
+		return api.WithHint(fmt.Errorf("cannot install the nodes' keys: %w", err),
+			paste+", and then repeat the command:\n\n"+line+"\n\nif you have already done that: "+s.ecdsaAdvice())
 	}
 	_, err = s.prompt("Your login could not install the keys (%v).\nInstead, %s:\n\n%s\n\nPress Enter when that is done: ", err, paste, line)
 	return err
@@ -137,9 +168,9 @@ func (s sshSetup) remotely(hostKey []byte, line string) error {
 }
 
 // authorizeLine returns the shell command that admits the refused keys to SFTP, or "" if there are
-// none. sshd accepts the files that it creates whether they belong to the user or to root.
+// none. It adds no key twice. sshd accepts the files that it creates whether they belong to the user or to root.
 func authorizeLine(user string, nodes []api.TiebreakLogin) (string, error) {
-	var entries string
+	var additions string
 	for _, n := range nodes {
 		if len(n.Refused) == 0 {
 			continue
@@ -152,11 +183,12 @@ func authorizeLine(user string, nodes []api.TiebreakLogin) (string, error) {
 			options = `no-port-forwarding,no-agent-forwarding,no-X11-forwarding,no-pty,command="PATH=/usr/lib/openssh:/usr/lib/ssh:/usr/libexec:/usr/libexec/openssh exec sftp-server"`
 		}
 		key := base64.StdEncoding.EncodeToString(append([]byte("\x00\x00\x00\x0bssh-ed25519\x00\x00\x00\x20"), n.Refused...))
-		entries += fmt.Sprintf(" '%s ssh-ed25519 %s raftvip@%s'", options, key, notInName.ReplaceAllString(n.Name, "_"))
+		// The first newline ends a last line that has none.
+		additions += fmt.Sprintf(` && (grep -qsF %[2]s .ssh/authorized_keys || printf '\n%%s\n' '%[1]s ssh-ed25519 %[2]s raftvip@%[3]s' >>.ssh/authorized_keys)`,
+			options, key, notInName.ReplaceAllString(n.Name, "_"))
 	}
-	if entries == "" {
+	if additions == "" {
 		return "", nil
 	}
-	// The first newline ends a last line that has none.
-	return fmt.Sprintf(`(umask 022 && cd ~%s && mkdir -p .ssh && printf '\n%%s\n'%s >>.ssh/authorized_keys)`, user, entries), nil
+	return fmt.Sprintf(`(umask 022 && cd ~%s && mkdir -p .ssh%s)`, user, additions), nil
 }

@@ -103,7 +103,7 @@ func (l *login) readKeys() error {
 		}
 	}
 	if len(keys) == 0 {
-		return l.advise(problem, l.ownKey, "create a key with: ssh-keygen -t ed25519 -N '' -f %s", cmp.Or(l.local.Key, register.DefaultKey))
+		return l.advise(problem, l.ownKey, "create a key with: ssh-keygen -t ecdsa -N '' -f %s", cmp.Or(l.local.Key, register.DefaultKey))
 	}
 	l.config.Auth = []ssh.AuthMethod{ssh.PublicKeys(keys...)}
 	return nil
