@@ -237,6 +237,7 @@ func (l *loader) checkHook(h *Hook) {
 		keyword: h.Keyword, pos: h.Pos, argv: h.Argv, user: h.User,
 		refuse: func(format string, args ...any) {
 			l.warnf(h.Pos, format+", and does not run until then", args...)
+			l.cfg.IdleHooks = append(l.cfg.IdleHooks, l.diags[len(l.diags)-1])
 		},
 	}
 	l.checkCommand(c)

@@ -68,6 +68,8 @@ type Config struct {
 	Warnings []Diagnostic
 	// Absent is what the machine lacked when the file was loaded, if that was no error.
 	Absent []Absence
+	// IdleHooks are the warnings about hooks that cannot run on this machine.
+	IdleHooks []Diagnostic
 	// VirtualServers are the virtual_server blocks, which only keepalived can run.
 	VirtualServers []Pos
 	// Balanced has the addresses of those whose real servers answer from a virtual address.

@@ -62,6 +62,9 @@ func (p *parser) include(text string, pos Pos) {
 	rule := includeRules[keyword]
 	found := 0
 	patterns := expandBraces(words[1].Text)
+	if slices.ContainsFunc(patterns, filepath.IsAbs) {
+		p.tree.absoluteIncludes = append(p.tree.absoluteIncludes, pos)
+	}
 	for _, pattern := range patterns {
 		names, err := p.match(pattern, pos)
 		if err != nil {

@@ -8,6 +8,8 @@ type Tree struct {
 	// Files are the files read, the main one first, each once.
 	Files []string
 	Nodes []*Node
+	// absoluteIncludes are the lines with an include that does not depend on the place of its file.
+	absoluteIncludes []Pos
 }
 
 // A Node is one statement: a line's words and, if braces follow, a block. Text that comes from a

@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/raftvip/raftvip/cluster/backup"
+	"github.com/raftvip/raftvip/internal/config"
+)
+
+// warnOfGaps names what a restored configuration needs and this machine lacks. A backup has no scripts.
+func (r restoration) warnOfGaps(c *config.Config) {
+	gaps := slices.Concat(c.Absent, missingArguments(c))
+	var down []string
+	for _, gap := range gaps {
+		fmt.Fprintf(r.talk, "warning: %s\n", gap.Diagnostic)
+		down = append(down, gap.Instances...)
+	}
+	hooks := c.IdleHooks
+	for _, d := range hooks {
+		fmt.Fprintf(r.talk, "warning: %s: %s\n", d.Pos, d.Message)
+	}
+	if r.configID() != r.backup.Node && slices.ContainsFunc(r.backup.Files, hasConditionalLines) {
+		fmt.Fprintf(r.talk, "warning: the configuration has lines that begin with @NAME; this machine reads those for %s, and the backup is from %s\n", r.configID(), r.backup.Node)
+	}
+	for _, in := range r.backup.Default().State.Instances {
+		if own := c.InstancesByName()[in.Name]; in.VRRP != "" && own != nil && own.VRRP == nil {
+			fmt.Fprintf(r.talk, "warning: the backup was made during a migration, and the addresses of %s STAY DOWN while the cluster expects VRRP\n"+
+				"hint: make sure that no keepalived has them, and run: raftvip reload --force\n", in.Name)
+		}
+	}
+	slices.Sort(down)
+	switch {
+	case len(down) > 0:
+		fmt.Fprintf(r.talk, "warning: the addresses of %s STAY DOWN until this machine has what is missing\n"+
+			"hint: install it, or remove its use from the configuration; then run: raftvip reload\n", strings.Join(slices.Compact(down), ", "))
+	case len(gaps)+len(hooks) > 0:
+		fmt.Fprintln(r.talk, "hint: a backup has no scripts; install what is missing, and run: raftvip reload")
+	}
+}
+
+var (
+	conditionalLine = regexp.MustCompile(`(?m)^\s*@`)
+	interpreter     = regexp.MustCompile(`^(?:(?:ba|da|k|z)?sh|python[0-9.]*|perl|ruby|php|sudo|env)$`)
+)
+
+func hasConditionalLines(f backup.File) bool { return conditionalLine.Match(f.Content) }
+
+// missingArguments finds commands like "/bin/sh /etc/check.sh" whose script is missing. The loader looks only for the program.
+func missingArguments(c *config.Config) (all []config.Absence) {
+	add := func(pos config.Pos, argv, instances []string) {
+		if len(argv) < 2 || !interpreter.MatchString(filepath.Base(argv[0])) || !filepath.IsAbs(argv[1]) {
+			return
+		}
+		if _, err := os.Stat(argv[1]); errors.Is(err, fs.ErrNotExist) {
+			all = append(all, config.Absence{Diagnostic: config.Diagnostic{Pos: pos, Message: "script " + argv[1] + " does not exist"}, Instances: instances})
+		}
+	}
+	var hooks []*config.Hook
+	for _, s := range c.Scripts {
+		if c.Tracks(s) {
+			add(s.Pos, s.Argv, instancesNeeding(c, s))
+		}
+	}
+	for _, in := range c.Instances {
+		hooks = append(hooks, in.Hooks.All()...)
+	}
+	for _, g := range c.SyncGroups {
+		hooks = append(hooks, g.Hooks.All()...)
+	}
+	for _, h := range hooks {
+		add(h.Pos, h.Argv, nil)
+	}
+	return all
+}
+
+// instancesNeeding returns the instances that are in fault while a script fails.
+func instancesNeeding(c *config.Config, s *config.Script) (names []string) {
+	for _, in := range c.Instances {
+		if slices.ContainsFunc(in.TrackScripts, func(t config.TrackRef) bool { return t.Name == s.Name && t.Weight == 0 }) {
+			names = append(names, in.Name)
+		}
+	}
+	return names
+}
