@@ -65,6 +65,7 @@ func onSite(t *testing.T, name string, layout slips.Layout, more string, test fu
 		roots = append(roots, t.TempDir())
 	}
 	t.Run(name, func(t *testing.T) {
+		t.Parallel() // most of its real time is spent in fsync
 		testutil.Synctest(t, func(t *testing.T) {
 			s := &fakeSite{t: t, noPreempt: strings.Contains(more, "nopreempt")}
 			peers := ""
@@ -287,6 +288,9 @@ func (w *terminal) Write(p []byte) (int, error) {
 func (s *fakeSite) Run(machine int, line string) slips.Result { return s.Interrupt(machine, line, "") }
 
 func (s *fakeSite) Interrupt(machine int, line, text string) slips.Result {
+	if line == "" {
+		s.t.Fatalf("no line has been printed for machine %d", machine)
+	}
 	words, m := strings.Fields(line), s.machines[machine]
 	has := func(flag string) bool { return slices.Contains(words, flag) }
 	o := Options{Force: has("--force"), KeepVRRP: has("--keep-vrrp"), Finish: has("--finish")}

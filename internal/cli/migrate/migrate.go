@@ -69,6 +69,14 @@ var errInterrupted = errors.New("interrupted")
 
 // Run replaces keepalived.
 func (m *Migration) Run(ctx context.Context) error {
+	err := m.run(ctx)
+	if err != nil && ctx.Err() != nil && !errors.Is(err, errInterrupted) { // a killed systemctl does not say why
+		return fmt.Errorf("%w: %w", errInterrupted, err)
+	}
+	return err
+}
+
+func (m *Migration) run(ctx context.Context) error {
 	m.invited = parseInvitation(m.Token)
 	begun, err := m.resume()
 	switch {
@@ -125,7 +133,7 @@ func (m *Migration) Run(ctx context.Context) error {
 	case err == nil:
 		return api.WithHint(m.proceed(ctx, false), goOn)
 	case swaps:
-		err = api.WithHint(err, "when the cause is fixed, repeat this command")
+		err = api.WithHint(err, "fix the cause, if there is one, and repeat this command")
 		return errors.Join(m.restore(context.WithoutCancel(ctx)), err) // the master has no backup meanwhile
 	default:
 		return api.WithHint(err, goOn)

@@ -127,6 +127,9 @@ func (o *operator) refused(machine int, line, text string) {
 // interrupt gives a keepalived the time to take over, because nothing watches for it any more.
 func (o *operator) interrupt(machine int, line, step string) {
 	r := o.site.Interrupt(machine, line, step)
+	if r.Failed && !strings.Contains(r.Text, "error: interrupted") {
+		o.t.Errorf("%q on machine %d fails after Ctrl-C without saying that it was interrupted", line, machine)
+	}
 	time.Sleep(takeover)
 	o.judge(machine, line, r)
 }
