@@ -21,6 +21,9 @@ import (
 // documentedVIP is the virtual address in the documentation and in deploy.
 var documentedVIP = netip.MustParseAddr("192.0.2.10")
 
+// envFleetRoot names a directory with another system for the machines of a fleet, such as bin/roots/trixie.
+const envFleetRoot = "RAFTVIP_FLEET_ROOT"
+
 // A fleet is machines with systemd and without raftvip, named and numbered as in the
 // documentation: lb1 at 192.0.2.11, and so on.
 type fleet struct {
@@ -47,7 +50,7 @@ func bootFleet(t *testing.T, o netlab.Options) *fleet {
 	o.Subnet4 = cmp.Or(o.Subnet4, netip.PrefixFrom(documentedVIP, 24).Masked())
 	f := &fleet{t: t, ctx: bounded(t, 20*time.Minute)}
 	f.lab = netlab.ForTest(t, o)
-	f.machines = get[[]*netlab.Machine](t)(BootFrom(f.ctx, f.lab, "/", func(m *netlab.Machine) error {
+	f.machines = get[[]*netlab.Machine](t)(BootFrom(f.ctx, f.lab, cmp.Or(os.Getenv(envFleetRoot), "/"), func(m *netlab.Machine) error {
 		// Reading package lists and indexing man pages would take seconds at each installation.
 		// Images for containers tell dpkg to leave /usr/share/doc out.
 		_, err := m.Must(f.ctx, "rm -rf /var/lib/apt/lists/* /var/lib/man-db/auto-update /etc/dpkg/dpkg.cfg.d/*")
