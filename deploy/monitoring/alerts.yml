@@ -11,7 +11,7 @@ groups:
           max by (job, member) (raftvip_member_drained) == 1 and on (job) raftvip_maintenance == 1
           unless on (job) (
             min_over_time(max by (job, member) (raftvip_member_drained)[4h:5m]) == 1
-            and max by (job, member) (raftvip_member_drained offset 4h) == 1
+            and max by (job, member) (last_over_time(raftvip_member_drained[1d] offset 4h)) == 1
           )
 
       - alert: RaftvipOutage

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
 )
@@ -33,6 +34,23 @@ func TestReportAsPlugin(t *testing.T) {
 		}
 		if code != want || out.String() != tt.line {
 			t.Errorf("got %q with exit code %d, want %q with %d", &out, code, tt.line, want)
+		}
+	}
+}
+
+func TestPluginAcceptsOnlyRecentMaintenance(t *testing.T) {
+	for name, tt := range map[string]struct {
+		since time.Time
+		want  string
+	}{
+		"three hours": {time.Now().Add(-3 * time.Hour), "RAFTVIP OK"},
+		"five hours":  {time.Now().Add(-5 * time.Hour), "RAFTVIP WARNING"},
+		"unknown":     {time.Time{}, "RAFTVIP WARNING"},
+	} {
+		var out strings.Builder
+		health := api.Health{State: api.Degraded, Maintenance: &api.Maintenance{Nodes: []api.DrainedNode{{Name: "lb2", Since: tt.since}}}}
+		if err := reportAsPlugin(&out, health, nil, false, true); !strings.HasPrefix(out.String(), tt.want) {
+			t.Errorf("%s: reportAsPlugin printed %q and returned %v, want %s", name, &out, err, tt.want)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,7 +26,7 @@ func statusCommand(g *globals) *cobra.Command {
 
 The first line is the verdict, with its reason. For monitoring, --check prints only
 that line, and exits like a Nagios plugin: 0 healthy, 1 degraded, 2 outage, 3 unknown.
-With --allow-maintenance, it also exits with 0 while a drain explains every problem.
+With --allow-maintenance, it also exits with 0 while a drain of under four hours explains every problem.
 
 Without --check, the first exit code that applies is returned:
 
@@ -67,7 +68,7 @@ Without --check, the first exit code that applies is returned:
 	g.jsonFlag(c)
 	c.Flags().BoolVar(&watch, "watch", false, "show a live view with the latest moves; in a pipe or with --json, print the status every second")
 	c.Flags().BoolVar(&plugin, "check", false, "print one line and exit with 0, 1, 2 or 3, as a monitoring plugin does")
-	c.Flags().BoolVar(&allowMaintenance, "allow-maintenance", false, "with --check, exit with 0 while clients are served and a drain explains every problem")
+	c.Flags().BoolVar(&allowMaintenance, "allow-maintenance", false, "with --check, exit with 0 while clients are served and a drain of under four hours explains every problem")
 	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "also show each address, the whole reason of the last move, the promise of a pair, the hooks, the guard and the configuration file")
 	groupFlag(c, &only)
 	return c
@@ -119,6 +120,14 @@ var pluginResults = map[api.HealthState]struct {
 	api.Healthy: {"OK", 0}, api.Degraded: {"WARNING", 1}, api.Outage: {"CRITICAL", 2}, api.Unknown: {"UNKNOWN", 3},
 }
 
+// maintenanceLasts is the time after which a drain counts as forgotten, as in the shipped alerts.
+const maintenanceLasts = 4 * time.Hour
+
+// isRecent is false without maintenance, and for a drain of unknown age.
+func isRecent(m *api.Maintenance, now time.Time) bool {
+	return m != nil && !slices.ContainsFunc(m.Nodes, func(n api.DrainedNode) bool { return now.Sub(n.Since) >= maintenanceLasts })
+}
+
 // reportAsPlugin is status --check. failure is the error of the status request. It goes to w too,
 // because a monitoring system reads only standard output.
 func reportAsPlugin(w io.Writer, health api.Health, failure error, asJSON, allowMaintenance bool) error {
@@ -129,7 +138,7 @@ func reportAsPlugin(w io.Writer, health api.Health, failure error, asJSON, allow
 		health.Reason += "; " + api.HintNoAccess
 	}
 	result := pluginResults[health.State]
-	if allowMaintenance && health.Maintenance != nil {
+	if allowMaintenance && isRecent(health.Maintenance, time.Now()) {
 		result = pluginResults[api.Healthy]
 	}
 	if !asJSON {
