@@ -140,8 +140,12 @@ func refuseOwnToken(g *globals, token pki.Token) error {
 	if err != nil || authority.Pin() != token.Pin {
 		return nil
 	}
+	otherwise := `if this machine is a copy of a node, or does not work, "raftvip status" says what to do`
+	if !id.HasLog {
+		otherwise = "this node's daemon has never run; to start it, run: systemctl enable --now raftvip"
+	}
 	return api.WithHint(fmt.Errorf("this machine is already node %s of the cluster that made this token", id.Name),
-		`paste the line on the machine that is to join; if this node does not work, "raftvip status" says what to do`)
+		"paste the line on the machine that is to join; "+otherwise)
 }
 
 func otherCluster(err *store.OtherClusterError) error {

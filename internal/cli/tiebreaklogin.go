@@ -76,10 +76,14 @@ func (s sshSetup) verify(in api.TiebreakLoginRequest) error {
 	return nil
 }
 
+// sftpOnly are the options of authorized_keys that give a node no shell.
+const sftpOnly = `restrict,command="internal-sftp"`
+
 func (s sshSetup) ecdsaAdvice() string {
 	return fmt.Sprintf("a server in FIPS mode accepts no Ed25519 key; create an ECDSA key on both nodes:\n\n"+
 		"    ssh-keygen -t ecdsa -N '' -f %[1]s\n\n"+
-		"add both files %[1]s.pub to the authorized_keys of %[2]s, and repeat this command; key in the register block can name another file", register.DefaultKey, s.at.User)
+		"add the line of each %[1]s.pub to the authorized_keys of %[2]s, after the options %[3]s, and repeat this command; key in the register block can name another file",
+		register.DefaultKey, s.at.User, sftpOnly)
 }
 
 // install runs the line on the server, or has the operator do so.
@@ -178,7 +182,7 @@ func authorizeLine(user string, nodes []api.TiebreakLogin) (string, error) {
 		if len(n.Refused) != ed25519.PublicKeySize {
 			return "", fmt.Errorf("the ssh key of %s is not an Ed25519 key", n.Name)
 		}
-		options := `restrict,command="internal-sftp"`
+		options := sftpOnly
 		if nodes[0].Dropbear { // it runs OpenSSH's program, and older versions lack "restrict"
 			options = `no-port-forwarding,no-agent-forwarding,no-X11-forwarding,no-pty,command="PATH=/usr/lib/openssh:/usr/lib/ssh:/usr/libexec:/usr/libexec/openssh exec sftp-server"`
 		}
