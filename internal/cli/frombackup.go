@@ -36,7 +36,7 @@ func recoverFromBackup(cmd *cobra.Command, g *globals, n *nodeFlags, file string
 	if err != nil {
 		return err
 	}
-	c, _, err := g.settings().LoadConfig()
+	c, err := g.settings().LoadIncomplete() // an earlier try may have restored a file whose scripts are missing
 	if err != nil {
 		return err
 	}

@@ -116,6 +116,11 @@ func TestRestoreNamesWhatIsMissing(t *testing.T) {
 		{"script /gone/check", "", "/gone/check", true},
 		{"script /gone/check\nweight -5", "", "/gone/check", false},
 		{`script "/bin/sh /gone/check.sh"`, "", "/gone/check.sh", true},
+		{`script "timeout 2 /gone/check.sh"`, "", "/gone/check.sh", true},
+		{`script "/bin/sh -c '/gone/check.sh web'"`, "", "/gone/check.sh does not", true},
+		{`script "env A=b /bin/sh /gone/check.sh"`, "", "/gone/check.sh", true},
+		{`script "/bin/sh -c 'test -e /gone/flag'"`, "", "only while these checks pass: s", false},
+		{"script true", "virtual_ipaddress { 192.0.2.20 }\n}\nstatic_ipaddress {\n192.0.2.11/24 dev lo\n}\nvrrp_instance B {\ninterface lo", "192.0.2.11/24 belongs to one machine", false},
 		{"script true", "notify_master /gone/hook", "/gone/hook", false},
 		{"script true", `notify "sh /gone/hook.sh"`, "/gone/hook.sh", false},
 		{"script true", "@lb1 priority 150", "@NAME", false},
@@ -123,9 +128,17 @@ func TestRestoreNamesWhatIsMissing(t *testing.T) {
 		text := "vrrp_script s {\n" + tt.script + "\n}\n" + strings.Replace(savedInstance, "\n", "\ntrack_script { s }\n"+tt.instance+"\n", 1)
 		for _, files := range [][]string{{"/a.conf", text}, {"/main.conf", "include a.conf\n", "/a.conf", text}} {
 			c, said := restoreTo(t, packagedDirectory(t), files...)
-			if len(c.Instances) != 1 || !strings.Contains(said, tt.names) || strings.Contains(said, "addresses of A STAY DOWN") != tt.staysDown {
+			if len(c.Instances) == 0 || !strings.Contains(said, tt.names) || strings.Contains(said, "addresses of A STAY DOWN") != tt.staysDown {
 				t.Errorf("%+v in %d files: got %d instances, and:\n%s", tt, len(files)/2, len(c.Instances), said)
 			}
 		}
+	}
+}
+
+func TestRestoredFileFindsTheScriptsOfItsOldDirectory(t *testing.T) {
+	c, said := restoreTo(t, packagedDirectory(t), "/etc/saved/main.conf", "include ${_PWD}/a.conf\n",
+		"/etc/saved/a.conf", "vrrp_script s {\nscript \"/bin/sh ${_PWD}/check.sh\"\n}\n"+savedInstance)
+	if want := "/etc/saved/check.sh"; len(c.Scripts) != 1 || c.Scripts[0].Argv[1] != want {
+		t.Errorf("the restored scripts are %+v, want one that runs %s; it said:\n%s", c.Scripts, want, said)
 	}
 }

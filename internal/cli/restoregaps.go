@@ -35,6 +35,12 @@ func (r restoration) warnOfGaps(c *config.Config) {
 				"hint: make sure that no keepalived has them, and run: raftvip reload --force\n", in.Name)
 		}
 	}
+	for _, a := range c.Static.Addresses {
+		fmt.Fprintf(r.talk, "warning: %s: the static address %s belongs to one machine; change it in each copy of this file\n", a.Pos, a.Prefix)
+	}
+	if needed := neededChecks(c); len(needed) > 0 && len(down) == 0 {
+		fmt.Fprintf(r.talk, "note: the addresses are up only while these checks pass: %s; raftvip status shows their results\n", strings.Join(needed, ", "))
+	}
 	slices.Sort(down)
 	switch {
 	case len(down) > 0:
@@ -47,7 +53,9 @@ func (r restoration) warnOfGaps(c *config.Config) {
 
 var (
 	conditionalLine = regexp.MustCompile(`(?m)^\s*@`)
-	interpreter     = regexp.MustCompile(`^(?:(?:ba|da|k|z)?sh|python[0-9.]*|perl|ruby|php|sudo|env)$`)
+	// wrapperOperand matches the time of timeout, the value of nice, and a variable of env.
+	wrapperOperand = regexp.MustCompile(`^(?:[0-9.]+[smh]?|\w+=.*)$`)
+	interpreter    = regexp.MustCompile(`^(?:(?:ba|da|k|z)?sh|python[0-9.]*|perl|ruby|php|sudo|env|timeout|nice|ionice|runuser|su)$`)
 )
 
 func hasConditionalLines(f backup.File) bool { return conditionalLine.Match(f.Content) }
@@ -55,11 +63,12 @@ func hasConditionalLines(f backup.File) bool { return conditionalLine.Match(f.Co
 // missingArguments finds commands like "/bin/sh /etc/check.sh" whose script is missing. The loader looks only for the program.
 func missingArguments(c *config.Config) (all []config.Absence) {
 	add := func(pos config.Pos, argv, instances []string) {
-		if len(argv) < 2 || !interpreter.MatchString(filepath.Base(argv[0])) || !filepath.IsAbs(argv[1]) {
+		script := scriptOf(argv)
+		if script == "" {
 			return
 		}
-		if _, err := os.Stat(argv[1]); errors.Is(err, fs.ErrNotExist) {
-			all = append(all, config.Absence{Diagnostic: config.Diagnostic{Pos: pos, Message: "script " + argv[1] + " does not exist"}, Instances: instances})
+		if _, err := os.Stat(script); errors.Is(err, fs.ErrNotExist) {
+			all = append(all, config.Absence{Diagnostic: config.Diagnostic{Pos: pos, Message: "script " + script + " does not exist"}, Instances: instances})
 		}
 	}
 	var hooks []*config.Hook
@@ -78,6 +87,35 @@ func missingArguments(c *config.Config) (all []config.Absence) {
 		add(h.Pos, h.Argv, nil)
 	}
 	return all
+}
+
+// scriptOf returns the file that an interpreter or a wrapper such as sudo runs, or "" if that is not plain.
+func scriptOf(argv []string) string {
+	if len(argv) == 0 || !interpreter.MatchString(filepath.Base(argv[0])) {
+		return ""
+	}
+	for i, arg := range argv[1:] {
+		word, _, _ := strings.Cut(arg, " ") // "sh -c" has a whole command in one argument
+		isOptionOrItsValue := strings.HasPrefix(arg, "-") || argv[i] == "-u" || wrapperOperand.MatchString(arg)
+		switch {
+		case isOptionOrItsValue, interpreter.MatchString(filepath.Base(word)):
+		case filepath.IsAbs(word):
+			return word
+		default: // the further words belong to another program
+			return ""
+		}
+	}
+	return ""
+}
+
+// neededChecks names the scripts whose failure is a fault. They may need a file that no reading of their command shows.
+func neededChecks(c *config.Config) (names []string) {
+	for _, s := range c.Scripts {
+		if len(instancesNeeding(c, s)) > 0 {
+			names = append(names, s.Name)
+		}
+	}
+	return names
 }
 
 // instancesNeeding returns the instances that are in fault while a script fails.

@@ -66,6 +66,12 @@ func (s Settings) LoadConfig() (c *config.Config, path string, err error) {
 	return c, path, err
 }
 
+// LoadIncomplete is LoadConfig that accepts missing scripts, files and interfaces, as the daemon does.
+func (s Settings) LoadIncomplete() (*config.Config, error) {
+	c, _, _, err := s.load(true)
+	return c, err
+}
+
 func (s Settings) options() config.Options {
 	o := config.System(config.Options{FS: syntax.OS()})
 	if s.Files != nil {
