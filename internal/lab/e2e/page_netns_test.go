@@ -235,9 +235,13 @@ func checkAccessible(t *testing.T, b *browser) {
 			t.Errorf("a screen reader gets no %s in %q", want, have)
 		}
 	}
-	b.eval(`document.querySelector("#range").focus()`)
-	for _, next := range []string{"#moves", "footer a"} {
+	tabTo := func(next string) {
 		b.call("Input.dispatchKeyEvent", devtoolsParams{"type": "keyDown", "key": "Tab", "windowsVirtualKeyCode": 9}, nil)
 		b.await(fmt.Sprintf("document.activeElement.matches(%q)", next))
 	}
+	b.eval(`document.querySelector("#range").focus()`)
+	tabTo("#moves")
+	tabTo("#history summary")
+	b.eval(`[...document.querySelectorAll("#history summary")].at(-1).focus()`)
+	tabTo("footer a")
 }
