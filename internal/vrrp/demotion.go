@@ -18,6 +18,8 @@ const (
 	restartWithin = 2 * time.Second
 	// remedyWithin is how long a master waits for its service after its hooks, or for a hand-over to a member.
 	remedyWithin = 5 * time.Second
+	// slowStartWithin replaces it for a service that may be starting. Without a limit, one that never works would keep the addresses.
+	slowStartWithin = time.Minute
 )
 
 // Services describes a group's tracked services and the cluster's check on this node.
@@ -93,7 +95,8 @@ func (d demotion) noteStart(now time.Duration, in demotionInputs) demotion {
 		d.startsBy = now + remedyWithin
 	}
 	if now >= d.startsBy {
-		d.starting = d.starting && in.Down && in.MayBeStarting
+		isInTime := now < d.startsBy-remedyWithin+slowStartWithin
+		d.starting = d.starting && in.Down && in.MayBeStarting && isInTime
 	}
 	return d
 }

@@ -2,6 +2,7 @@ package vrrp
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,6 +38,7 @@ func TestDemotion(t *testing.T) {
 		{"a hook starts nothing", true, 0, 0, "pMMMMMMppp", "dddddddhdd", "......1111"},
 		{"a hook gets another try when the peer dies", true, 0, 0, "MMMMMMpMM", "dddddddhn", ".....11.."},
 		{"a hook starts a slow service", true, 0, 0, "pMMMMMMMMMMMMMMMMM", "chccccccccccccnccc", ".................1"},
+		{"the service never starts", true, 0, 0, "p" + strings.Repeat("M", 62), strings.Repeat("c", 63), strings.Repeat(".", 61) + "11"},
 		{"the check passes before the hook takes effect", true, 0, 0, "pMMMMMMMMM", "uuuccccccc", ".........."},
 		{"a slow service crashes again and again", true, 0, 0, "pMMMMMMMMM", "dhcccccdcc", ".......111"},
 		{"a service that has failed before starts slowly", true, 0, 0, "MMMMMMpMMMMMMMM", "dddddddhccccccn", ".....11.....11."},
