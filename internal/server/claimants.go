@@ -41,17 +41,22 @@ func (b *conflictRecord) nextProbe() (next *conflict, due time.Duration) {
 }
 
 func (s *conflict) noteProbe(now time.Duration) {
-	s.probedAt = now
+	s.probedAt, s.answerDue = now, true
 	s.unanswered++
 }
 
-// noteAnswer reports whether a claim answers a probe. It then only prolongs the conflict: a defence would draw the clients back and forth.
+func (s *conflict) prolong(now time.Duration, at time.Time) {
+	s.last, s.lastAt, s.unanswered = now, at, 0
+}
+
+// noteAnswer reports whether a claim is the answer to a probe. It then only prolongs the conflict: a defence would draw the clients back and forth.
 func (b *conflictRecord) noteAnswer(now time.Duration, at time.Time, by claimant) bool {
 	s := b.seen[by]
-	if s == nil || s.probedAt == 0 || now-s.probedAt > answerWithin {
+	if s == nil || !s.answerDue || now-s.probedAt > answerWithin {
 		return false
 	}
-	s.last, s.lastAt, s.unanswered = now, at, 0
+	s.answerDue = false
+	s.prolong(now, at)
 	return true
 }
 
@@ -86,7 +91,7 @@ func (c *ConflictDetector) probeNext(ctx context.Context) bool {
 	if c.stillAnswers(ctx, by, link) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.virtualIPs.noteAnswer(boottime.Now(), time.Now(), by)
+		s.prolong(boottime.Now(), time.Now()) // the listener hears the answer only on the owner
 	}
 	return true
 }

@@ -32,6 +32,9 @@ func TestClaimantIsProbedUntilItIsSilent(t *testing.T) {
 		if answers && !b.noteAnswer(due, time.Now(), stranger) {
 			t.Errorf("probe %d: noteAnswer refuses the answer", i)
 		}
+		if answers && b.noteAnswer(due+time.Second, time.Now(), stranger) {
+			t.Errorf("probe %d: noteAnswer takes a further claim for an answer, so it gets no defence", i)
+		}
 		last = due
 	}
 	if s, _ := b.nextProbe(); s != nil {

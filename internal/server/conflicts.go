@@ -62,6 +62,8 @@ type conflict struct {
 	// probedAt is the time of the last probe, or 0. unanswered counts the probes since the last claim.
 	probedAt   time.Duration
 	unanswered int
+	// answerDue is set until the listener has heard the answer to that probe.
+	answerDue bool
 }
 
 // A conflictRecord remembers the machines that claim this node's addresses. It is pure.
