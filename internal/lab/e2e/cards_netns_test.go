@@ -213,6 +213,8 @@ func TestCardsRouterGetsNoWarning(t *testing.T) {
 		exec1(t, n.Host, "sysctl", "-w", "net.ipv4.ip_forward=1")
 	}
 	s.awaitOutput("status", splitVotes, false)
+	exec1(t, s.a.Host, "ip", "link", "add", "docker0", "type", "bridge") // a host of containers forwards too
+	s.awaitOutput("status", splitVotes, true)
 }
 
 func TestCardsHintAboutTheBackends(t *testing.T) {

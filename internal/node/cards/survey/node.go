@@ -3,6 +3,7 @@ package survey
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
@@ -70,4 +71,14 @@ func checksOf(n Node) (ranks, bars bool) {
 		}
 	}
 	return ranks, bars
+}
+
+// guestLinks begin the names of the interfaces with which Docker, Podman, Kubernetes and libvirt connect their guests.
+var guestLinks = []string{"docker", "podman", "cni", "flannel", "cali", "cilium", "virbr"}
+
+// hostsGuests reports whether the machine has another reason to forward packets than being a router.
+func hostsGuests(links []vip.Link) bool {
+	return slices.ContainsFunc(links, func(l vip.Link) bool {
+		return slices.ContainsFunc(guestLinks, func(prefix string) bool { return strings.HasPrefix(l.Name, prefix) })
+	})
 }

@@ -84,7 +84,7 @@ func (s *Surveyor) Survey(ctx context.Context, n Node) cards.Report {
 			l.Gateways = append(l.Gateways, w)
 		}
 	}
-	if slices.ContainsFunc(clients, s.forwards) {
+	if !hostsGuests(n.Links) && slices.ContainsFunc(clients, s.forwards) {
 		l.Outside = s.withDefaultGateway(l.Voters, n.Links)
 	}
 	return l.Judge()
