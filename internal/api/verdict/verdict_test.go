@@ -225,6 +225,7 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"", 0, "healthy: the VRRP router 192.0.2.2 serves 192.0.2.10", alone(api.VirtualRouter{Master: peer, Entitled: true})},
 		{"vrrp-backup-unknown", 0, well, alone(api.VirtualRouter{Up: true, Priority: 150, LastMaster: peer})},
 		{"owner-service-down vrrp-backup-unknown", 0, "outage", all(alone(api.VirtualRouter{Up: true, Priority: 99, Demoted: true, LastMaster: peer}), dead)},
+		{"migration-unfinished", 0, well, func(s status) { s.Config.Migrating = true }},
 		{"vrrp-stays-backup", 0, "healthy: the VRRP router 192.0.2.2 serves", alone(api.VirtualRouter{Master: peer, Entitled: true, StaysBackup: true})},
 		{"one-voter", 0, "degraded", alone(api.VirtualRouter{Up: true, Priority: 150})},
 		{"one-voter", 0, "degraded", all(alone(api.VirtualRouter{Master: peer}), addressWithoutVRRP)},

@@ -18,6 +18,9 @@ const mismatchFresh = time.Minute
 // routers judges the instances that speak VRRP. Only those with "vrrp only" list addresses.
 func routers(j *judge) {
 	here := j.Node.Name
+	if j.Config.Migrating && j.Cluster.Voters > 1 { // one-voter says it for the first machine
+		j.Add(migrationUnfinished, here, "the migration is not finished: the cluster still speaks VRRP")
+	}
 	for _, v := range j.VRRP {
 		fault := vrrpFault
 		if v.Mode == "only" {
