@@ -102,10 +102,16 @@ func (m *Migration) awaitRival(ctx context.Context, c census) (string, error) {
 	}
 	// A master that does not have this machine in its unicast_peer block still announces the addresses.
 	st, err := m.status(ctx)
-	if claim, found := claimSince(st, began); found {
-		return fmt.Sprintf("the machine with the MAC address %s has claimed %s", claim.MAC, claim.Address), nil
+	claim, found := claimSince(st, began)
+	if !found {
+		return "", err
 	}
-	return "", err
+	rival := fmt.Sprintf("the machine with the MAC address %s has claimed %s", claim.MAC, claim.Address)
+	if m.Finish { // the operator knows that it is no keepalived
+		m.tell(notice{rival, "find that machine and remove the address from it"})
+		return "", nil
+	}
+	return rival, nil
 }
 
 // resumeVRRP turns VRRP on even after an interruption, because two machines may answer until then.

@@ -115,6 +115,9 @@ func (m *Migration) run(ctx context.Context) error {
 		fmt.Fprintln(m.Out, "dry run; nothing was changed")
 		return nil
 	}
+	if ctx.Err() != nil {
+		return fmt.Errorf("%w; nothing was changed", errInterrupted)
+	}
 	// An interruption could leave a member that the cluster has admitted without its identity.
 	if err := m.enrol(context.WithoutCancel(ctx)); err != nil {
 		return err
@@ -296,13 +299,23 @@ func (m *Migration) second(ctx context.Context) error {
 	}
 	complete, err := m.enter(ctx, swaps)
 	switch {
-	case err != nil && swaps && slices.ContainsFunc(staying, m.barred):
+	case err != nil && swaps && slices.ContainsFunc(staying, m.barred) && m.failsToServe(ctx):
 		m.step("going back to %s, because no other machine can serve its addresses", m.old.Unit)
 		return errors.Join(err, m.goBack(context.WithoutCancel(ctx), false))
 	case err != nil:
 		return api.WithHint(err, goOn)
 	}
 	return api.WithHint(m.conclude(ctx, complete), goOn)
+}
+
+// failsToServe reports whether raftvip has failed to take keepalived's place. A daemon whose start was only not awaited has not.
+func (m *Migration) failsToServe(ctx context.Context) bool {
+	st, err := m.status(context.WithoutCancel(ctx))
+	if err != nil {
+		return true
+	}
+	wasInterrupted := ctx.Err() != nil
+	return !wasInterrupted && errors.Join(fit(st), served(st)) != nil
 }
 
 // misplaced reports whether a machine that runs raftvip has got a line for a further machine, and not its own once more.
@@ -341,10 +354,11 @@ func (m *Migration) refuseLine(ctx context.Context) error {
 // awaitTakeover waits until keepalived has lost all addresses that the cluster can serve.
 func (m *Migration) awaitTakeover(ctx context.Context) error {
 	began, shared := time.Now(), false
+	// A cluster that has turned VRRP off never preempts, but it serves the addresses too. migrate prints a line only while VRRP is on.
+	mayShare := m.invited.digest == "" && !m.old.KeepsAddresses
 	err := m.await(ctx, m.Peer+" has taken over the addresses", func() error {
 		err := m.vacated(m.barred)
-		// A cluster that has turned VRRP off never preempts, but it serves the addresses too.
-		if err != nil && !m.old.KeepsAddresses && time.Since(began) > takeoverTime(m.file) {
+		if err != nil && mayShare && time.Since(began) > takeoverTime(m.file) {
 			var unknown error
 			if shared, unknown = m.servedElsewhere(ctx); shared {
 				return nil
