@@ -118,7 +118,9 @@ func (c *ConflictDetector) stillAnswers(ctx context.Context, by claimant, linkNa
 // probeSource returns the sender of a probe for addr. IPv6 needs one, or the answer would go to all clients. An ARP probe has none.
 func (c *ConflictDetector) probeSource(link vip.Link, addr netip.Addr) netip.Addr {
 	for _, a := range link.Addresses {
-		if own := a.Prefix.Addr(); addr.Is6() && own.Is6() && own.IsLinkLocalUnicast() && !c.isVirtual(own) {
+		own := a.Prefix.Addr()
+		isLinkLocal := own.Is6() && own.IsLinkLocalUnicast()
+		if addr.Is6() && isLinkLocal && !c.isVirtual(own) {
 			return own
 		}
 	}

@@ -298,8 +298,9 @@ func (m *Migration) second(ctx context.Context) error {
 		return api.WithHint(err, goOn)
 	}
 	complete, err := m.enter(ctx, swaps)
+	hasStoppedOnlyServer := swaps && slices.ContainsFunc(staying, m.barred)
 	switch {
-	case err != nil && swaps && slices.ContainsFunc(staying, m.barred) && m.failsToServe(ctx):
+	case err != nil && hasStoppedOnlyServer && m.failsToServe(ctx):
 		m.step("going back to %s, because no other machine can serve its addresses", m.old.Unit)
 		return errors.Join(err, m.goBack(context.WithoutCancel(ctx), false))
 	case err != nil:
