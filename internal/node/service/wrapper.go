@@ -33,7 +33,7 @@ func WrapperCaveat(instances []string) (why, fix string) {
 		commands[i] = "raftvip service track " + instance
 	}
 	return "it only starts " + strings.Join(instances, ", ") + ", and stays up when that server dies",
-		"to follow the server itself, run: " + strings.Join(commands, " && ")
+		"to follow the server itself, in a root shell, run: " + strings.Join(commands, " && ")
 }
 
 // Wrapped is Unit.Wrapped by systemd's last answer. It does not ask systemd.
