@@ -163,7 +163,7 @@ func TestHybridGuideWaitsForASlowApplication(t *testing.T) {
 // A deployment restarts the backup's HAProxy, and then stops the master's.
 func TestHybridGuideRollingDeployment(t *testing.T) {
 	f, lb1, lb2 := newHybridSite(t, "")
-	const script = "vrrp_script web {\nscript \"/bin/systemctl is-active haproxy\"\nweight -100\n}\n"
+	const script = "vrrp_script web {\nscript \"/usr/bin/systemctl is-active haproxy\"\nweight -100\n}\n"
 	weighted := strings.Replace(f.run(lb2, "cat "+keepalivedFile), "priority 100", "priority 200\ntrack_script {\nweb\n}", 1)
 	must(t, lb2.WriteFile(keepalivedFile, script+weighted, 0o644))
 	f.run(lb2, "systemctl reload keepalived")

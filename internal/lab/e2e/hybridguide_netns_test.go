@@ -131,7 +131,7 @@ func TestHybridGuideWithASlowServiceAndAFailingPeer(t *testing.T) {
 	f, lb1, lb2 := newHybridSite(t, "notify /root/role\n")
 	const (
 		role   = "#!/bin/sh\nif [ $3 = MASTER ]; then systemctl --no-block start haproxy; else systemctl stop haproxy; fi\n"
-		script = "vrrp_script web {\nscript \"/bin/systemctl is-active haproxy\"\nweight -100\n}\n"
+		script = "vrrp_script web {\nscript \"/usr/bin/systemctl is-active haproxy\"\nweight -100\n}\n"
 	)
 	weighted := strings.Replace(f.run(lb2, "cat "+keepalivedFile), "priority 100", "priority 200\ntrack_script {\nweb\n}", 1)
 	must(t, lb2.WriteFile(keepalivedFile, script+weighted, 0o644))
