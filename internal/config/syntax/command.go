@@ -169,7 +169,8 @@ func (r escapeRules) number(s string, base, max int) (v byte, n int) {
 			c += 'a' - 'A'
 		}
 		d := strings.IndexByte("0123456789abcdef", c)
-		if d < 0 || d >= base || total*base+d > 255 && !r.wraps {
+		isDigit, overflows := 0 <= d && d < base, total*base+d > 255 && !r.wraps
+		if !isDigit || overflows {
 			break
 		}
 		total = (total*base + d) % 256

@@ -63,7 +63,8 @@ func (s Services) AtNextBoot(ctx context.Context, addresses []netip.Addr) (all [
 	for block := range strings.SplitSeq(shown, "\n\n") {
 		// After "migrate --keep-name" the name is raftvip's, and systemd shows raftvip's own.
 		u := parseUnit(block)
-		if !slices.Contains(packagedUnits, u.name) || !u.enabled || u.active || s.blocked(u.name) {
+		waitsForBoot := u.enabled && !u.active
+		if !slices.Contains(packagedUnits, u.name) || !waitsForBoot || s.blocked(u.name) {
 			continue
 		}
 		if w, rivals := s.judge(u, addresses); rivals {
