@@ -121,5 +121,5 @@ func (s *Sender) useLocked(p *pair, conn Conn) {
 		p.paths.datagram = path{}
 	}
 	s.beatLocked(p, s.o.Now())
-	s.wakeUpLocked() // to schedule its repetition
+	s.wakeUpLocked() // the loop must schedule the next heartbeat
 }

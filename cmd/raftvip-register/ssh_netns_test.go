@@ -78,7 +78,7 @@ func TestSSHErrorsNameTheFix(t *testing.T) {
 func TestSSHBacksOffAfterARefusedKey(t *testing.T) {
 	s := newSite(t, netlab.Interop)
 	d, local := s.sshd()
-	testutil.Must(t, os.Rename(d.Key+".pub", d.Key+".away")) // as a home directory that is not mounted yet
+	testutil.Must(t, os.Rename(d.Key+".pub", d.Key+".away")) // the key is missing, as in a home directory that is not mounted yet
 	c := s.client(0, d.Location, local)
 	for range 5 {
 		registertest.WantError(t, c, "refuses the node's key")
@@ -129,7 +129,7 @@ func TestDefaultsInTheSandbox(t *testing.T) {
 		t.Helper()
 		if _, err := m.Must(t.Context(), line); err != nil {
 			journal, _ := m.Journal(t.Context(), "raftvip")
-			t.Fatalf("%v\n%s", err, journal)
+			t.Fatalf("%s failed: %v\njournal:\n%s", line, err, journal)
 		}
 	}
 	create := func(location, cell string) {

@@ -63,7 +63,7 @@ type Cluster struct {
 	ID      string `json:"id"`
 	Leader  string `json:"leader"` // node name, "" for none
 	Term    uint64 `json:"term"`
-	Version uint64 `json:"version"` // of the replicated state
+	Version uint64 `json:"version"` // the version of the replicated state
 	// FeatureLevel is the feature level that the cluster uses. A program that supports only lower
 	// levels cannot be a member.
 	FeatureLevel int `json:"feature_level"`

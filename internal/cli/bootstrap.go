@@ -43,7 +43,8 @@ func parseVIP(text string) (prefix netip.Prefix, dev string, err error) {
 	if named && dev == "" {
 		return bad()
 	}
-	if prefix, err = netip.ParsePrefix(at); err != nil {
+	prefix, err = netip.ParsePrefix(at)
+	if err != nil {
 		ip, err := netip.ParseAddr(at)
 		if err != nil || ip.Zone() != "" {
 			return bad()
@@ -211,7 +212,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	}
 	out := cmd.OutOrStdout()
 	probes := append([]state.Address{}, seed...)
-	var spoken []string // with VRRP: a master may well have them
+	var spoken []string // the addresses of instances that speak VRRP, which a master may have
 	given := slices.Clone(addrs)
 	for _, in := range c.Instances {
 		if replacesSeed := len(seed) > 0 && in.Name == config.DefaultInstance && len(in.Addresses) > 0; replacesSeed {
@@ -236,7 +237,8 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	}
 	secret := pki.NewSecret()
 	if c.Raft.SecretFile != "" {
-		if secret, err = server.ReadSecretFile(c.Raft.SecretFile); err != nil {
+		secret, err = server.ReadSecretFile(c.Raft.SecretFile)
+		if err != nil {
 			return err
 		}
 	}
@@ -248,7 +250,8 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 		ClusterID: secret.ClusterID(), NodeID: store.NewNodeID(n.name), Name: n.name,
 		Advertise: n.advertise, Local: advertise.Local(advertise.Linux{}, n.advertise), Witness: c.Raft.Witness, Origin: store.OriginInit,
 	}
-	if id.Chosen, err = advertise.Address(advertise.Linux{}, id, c, nil, addrs); err != nil {
+	id.Chosen, err = advertise.Address(advertise.Linux{}, id, c, nil, addrs)
+	if err != nil {
 		return err
 	}
 	if err := ownPort(id, c); err != nil {
@@ -444,7 +447,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	id.Chosen, err = advertise.Address(advertise.Linux{}, id, c, []string{address}, placement.FileAddresses(c))
 	test := portTest{listen: advertise.Listen(id, c), own: id.Chosen, member: address, talk: cmd.ErrOrStderr()}
 	if err := cmp.Or(test.outward(ctx), ownPort(id, c), err); err != nil {
-		return err // before the token is used up
+		return err // the token is still unused
 	}
 	var got, tested cluster.JoinAnswer
 	var secret pki.Secret

@@ -142,7 +142,8 @@ func writeBundle(w io.Writer, dir string, pieces []piece) error {
 		body = urlQuery.ReplaceAll(body, []byte("${1}[omitted]"))
 		body = sudoDetails.ReplaceAll(body, []byte("${1}[omitted]"))
 		h := &tar.Header{Name: dir + "/" + p.name, Mode: 0o600, Size: int64(len(body)), ModTime: time.Now()}
-		if err = out.WriteHeader(h); err == nil {
+		err = out.WriteHeader(h)
+		if err == nil {
 			_, err = out.Write(body)
 		}
 		if err != nil {

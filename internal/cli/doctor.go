@@ -70,10 +70,12 @@ func examine(ctx context.Context, talk io.Writer, g *globals, members []string) 
 	alone := false
 	err := waiting(talk, func() (err error) {
 		// A daemon that is frozen is found out sooner by what it could answer at once.
-		if st, err = g.status(ctx); err != nil {
+		st, err = g.status(ctx)
+		if err != nil {
 			return err
 		}
-		if alone = st.Cluster.ID == "" || len(members) > 0; alone {
+		alone = st.Cluster.ID == "" || len(members) > 0
+		if alone {
 			return nil
 		}
 		client := g.client()

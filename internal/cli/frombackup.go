@@ -109,7 +109,8 @@ THIS IS WRONG while any of them is running: two machines would serve the address
 
 	id := store.Identity{NodeID: store.NewNodeID(n.name), Name: n.name, Advertise: n.advertise, Witness: c.Raft.Witness, Listen: old.Listen}
 	virtual := append(placement.FileAddresses(c), s.VirtualAddresses()...)
-	if id.Chosen, err = advertise.Address(advertise.Linux{}, id, c, nil, virtual); err != nil {
+	id.Chosen, err = advertise.Address(advertise.Linux{}, id, c, nil, virtual)
+	if err != nil {
 		return err
 	}
 	epoch, err := newestEpoch(s, data, old, b.ClusterID)

@@ -44,7 +44,8 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 				return usageError{errors.New("migrate: a token needs the HOST that printed it")}
 			case len(args) > 0:
 				o.Peer = args[0]
-				if o.Token, err = from.read("migrate", cmd.InOrStdin()); err != nil {
+				o.Token, err = from.read("migrate", cmd.InOrStdin())
+				if err != nil {
 					return err
 				}
 			}

@@ -110,7 +110,8 @@ func (r restoration) installSeveral(copies string) (*config.Config, error) {
 	if err := r.refuseOwn(); err != nil {
 		return nil, err
 	}
-	if root, err = newDirectory(root); err != nil {
+	root, err = newDirectory(root)
+	if err != nil {
 		return nil, err
 	}
 	files := relocated(tree, r.backup.Files, root)

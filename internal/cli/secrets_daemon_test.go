@@ -108,7 +108,8 @@ func TestNoViewHasASecret(t *testing.T) {
 		}
 		for _, path := range []string{"/", "/metrics"} {
 			var status int
-			if status, views[path] = m.GetPage(path); status != http.StatusOK {
+			status, views[path] = m.GetPage(path)
+			if status != http.StatusOK {
 				t.Errorf("%s has the status %d", path, status)
 			}
 		}

@@ -76,7 +76,8 @@ Without --check, the first exit code that applies is returned:
 
 // askStatus returns the daemon's status of one group, or of all if group is "".
 func askStatus(cmd *cobra.Command, g *globals, group string) (st api.Status, err error) {
-	if err = ask(cmd, g, api.PathStatus, struct{}{}, &st); err == nil {
+	err = ask(cmd, g, api.PathStatus, struct{}{}, &st)
+	if err == nil {
 		err = judge(&st, group)
 	}
 	return st, err
@@ -98,7 +99,7 @@ func keepGroup(st *api.Status, name string) error {
 		if gr.Name == name {
 			st.Groups = []api.Group{gr}
 			verdict.Narrow(st, name)
-			for i := range st.Nodes { // as where there is only this one
+			for i := range st.Nodes { // the nodes look as they do in a cluster with only this group
 				for _, n := range gr.Nodes {
 					if n.Name == st.Nodes[i].Name {
 						st.Nodes[i].Arithmetic, st.Nodes[i].Priority = n.Arithmetic, n.Priority

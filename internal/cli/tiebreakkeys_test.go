@@ -21,7 +21,7 @@ func TestRepeatedSetupAddsNoKeyTwice(t *testing.T) {
 		sh := exec.Command("sh", "-c", line)
 		sh.Env = append(os.Environ(), "HOME="+home)
 		if out, err := sh.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v: %s", line, err, out)
+			t.Fatalf("sh -c %q failed: %v: %s", line, err, out)
 		}
 	}
 	keys, err := os.ReadFile(filepath.Join(home, ".ssh/authorized_keys"))

@@ -84,7 +84,8 @@ func (l *loader) address(block string, line *syntax.Node) (Address, bool) {
 		case "scope":
 			if v, found := next(scopes); found {
 				ok = l.scope(line.Pos, block, v) && ok
-				if a.Scope = v; prefix.Addr().Is6() {
+				a.Scope = v
+				if prefix.Addr().Is6() {
 					l.notef(line.Pos, "%s: scope: has no effect on IPv6 addresses, as in keepalived: it follows from the address", block)
 				}
 			}
@@ -325,7 +326,8 @@ func (l *loader) addressFlag(pos Pos, block, word string, a *Address) bool {
 	case "home":
 		a.Options.Home = six
 	case "mngtmpaddr":
-		if a.Options.ManageTemporary = six && a.Prefix.Bits() == 64; six && !a.Options.ManageTemporary {
+		a.Options.ManageTemporary = six && a.Prefix.Bits() == 64
+		if six && !a.Options.ManageTemporary {
 			l.warnf(pos, "%s: mngtmpaddr: has no effect on %s: the kernel makes temporary addresses of a /64 only", block, a.Prefix)
 		}
 	default:

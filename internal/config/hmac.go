@@ -108,7 +108,8 @@ func (l *loader) hmacKey(n *syntax.Node) (k HMACKey, ok bool) {
 	if len(args) > 2 {
 		l.warnf(n.Pos, "key: only an ID and one word count; put a key with blanks in double quotes")
 	}
-	if k.ID, ok = l.integerWord(n.Pos, "key", args[0].Text, 1, 255); !ok {
+	k.ID, ok = l.integerWord(n.Pos, "key", args[0].Text, 1, 255)
+	if !ok {
 		return k, false
 	}
 	text := args[1].Text
@@ -120,7 +121,8 @@ func (l *loader) hmacKey(n *syntax.Node) (k HMACKey, ok bool) {
 			return k, false
 		}
 		var err error
-		if text, err = l.keyFile(n, path); err != nil {
+		text, err = l.keyFile(n, path)
+		if err != nil {
 			l.errorf(n.Pos, "key %d: cannot read its file: %v", k.ID, err)
 			return k, false
 		}

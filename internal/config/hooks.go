@@ -93,7 +93,8 @@ func (h *Hooks) keywords(instance bool) keywords {
 		readCommand := deleted.read
 		deleted.show = func(s *shower) { s.value(h.Deleted.text()) }
 		deleted.read = func(l *loader, n *syntax.Node) {
-			if h.NotifyDeleted = true; len(n.Args()) > 0 {
+			h.NotifyDeleted = true
+			if len(n.Args()) > 0 {
 				readCommand(l, n)
 			}
 		}

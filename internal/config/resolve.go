@@ -159,7 +159,8 @@ func (l *loader) resolvePreemption(in *instanceBlock) {
 		in.NoPreempt = false
 	}
 	if in.PreemptDelay > 0 {
-		if why = ""; in.InitialState == "MASTER" {
+		why = ""
+		if in.InitialState == "MASTER" {
 			why = "state MASTER"
 		} else if in.NoPreempt {
 			why = "nopreempt"
@@ -221,7 +222,7 @@ func (l *loader) interfaceExists(name string) bool {
 func (l *loader) checkAddresses() {
 	type key struct {
 		addr netip.Addr
-		dev  string // of link-local addresses, which are unique on a link only
+		dev  string // the interface of a link-local address, which is unique only on its link
 	}
 	type use struct {
 		in  *instanceBlock

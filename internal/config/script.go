@@ -93,7 +93,8 @@ func (l *loader) commandAndUser(n *syntax.Node) (argv, more []string) {
 		l.errorf(n.Pos, `%s: missing command; must be a command in double quotes`, keyword)
 		return nil, nil
 	}
-	if argv = l.arguments(n.Pos, keyword, words[1]); argv != nil {
+	argv = l.arguments(n.Pos, keyword, words[1])
+	if argv != nil {
 		l.adviseBackslashes(n)
 	}
 	return argv, words[2:]

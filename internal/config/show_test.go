@@ -28,7 +28,8 @@ func TestShowNamesTheLineOfEachValue(t *testing.T) {
 		"priority 91 # x.conf:7", "advert_int 1 # default", "vrrp_garp_master_repeat 3 # x.conf:2",
 		"} garp_master_repeat 3", "10.0.0.1/24 dev eth0 # x.conf:9",
 	} {
-		if want = strings.TrimPrefix(want, "} "); !strings.Contains(out, want) {
+		want = strings.TrimPrefix(want, "} ")
+		if !strings.Contains(out, want) {
 			t.Errorf("%q is not in\n%s", want, out)
 		}
 	}

@@ -41,7 +41,8 @@ func (l *loader) statements(ctx context, nodes []*syntax.Node, known keywords) {
 		}
 		l.cfg.Written[l.block+"/"+keyword] = n.Pos
 		before := len(l.diags)
-		if s.read(l, n); s.cosmetic {
+		s.read(l, n)
+		if s.cosmetic {
 			l.excuse(l.since(before))
 		}
 	}

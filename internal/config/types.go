@@ -212,7 +212,7 @@ type ParamMatch string
 
 // Ways to compare arguments.
 const (
-	MatchAny     ParamMatch = ""        // not at all
+	MatchAny     ParamMatch = ""        // the arguments are not compared
 	MatchExact   ParamMatch = "exact"   // all are the same
 	MatchPartial ParamMatch = "partial" // the first ones are the same
 	MatchInitial ParamMatch = "initial" // like MatchPartial, but the last one may be a prefix

@@ -327,12 +327,14 @@ func (l *loader) peerOptions(line *syntax.Node, p *VRRPPeer) bool {
 			l.errorf(line.Pos, "unicast_peer: unknown word %s; allowed after the address: min_ttl N, max_ttl N", quoteUnknown(words[i].Text))
 			return false
 		}
-		if i++; i == len(words) {
+		i++
+		if i == len(words) {
 			l.errorf(line.Pos, "unicast_peer: %s: missing value; must be %s", words[i-1].Text, wholeNumber(0, 255))
 			return false
 		}
 		var ok bool
-		if *to, ok = l.integerWord(line.Pos, "unicast_peer: "+words[i-1].Text, words[i].Text, 0, 255); !ok {
+		*to, ok = l.integerWord(line.Pos, "unicast_peer: "+words[i-1].Text, words[i].Text, 0, 255)
+		if !ok {
 			return false
 		}
 		if to == &p.MaxTTL && *to == 0 {

@@ -113,7 +113,8 @@ func (l *loader) vrrpTransport(in *instanceBlock, r *VRRP) {
 	v := in.vrrp
 	family := map[bool]string{false: "IPv4", true: "IPv6"}[r.IPv6]
 	group := map[bool]netip.Addr{false: l.defaults.group4, true: l.defaults.group6}[r.IPv6]
-	if r.Group = cmp.Or(r.Group, group); r.Group.Is6() != r.IPv6 {
+	r.Group = cmp.Or(r.Group, group)
+	if r.Group.Is6() != r.IPv6 {
 		l.errorf(l.pos(in, "mcast_dst_ip"), "mcast_dst_ip %s: must be %s like the addresses", r.Group, family)
 	}
 	if r.Source.IsValid() {

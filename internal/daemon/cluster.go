@@ -33,7 +33,8 @@ import (
 func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error) {
 	c := d.file.Config()
 	if id.Advertise != "" && !id.Local && advertise.Local(d.env.Addresses, id.Advertise) { // an older version did not record Local
-		if id, err = d.data.MarkLocal(id); err != nil {
+		id, err = d.data.MarkLocal(id)
+		if err != nil {
 			return err
 		}
 	}
@@ -41,7 +42,8 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 		return fmt.Errorf("collect the metrics of Raft: %w", err)
 	}
 	d.runners = grouprunner.New(d.kernel, d.file, d.log)
-	if d.runners.Deadlines, err = wait.NewDeadlines(); err != nil {
+	d.runners.Deadlines, err = wait.NewDeadlines()
+	if err != nil {
 		return err
 	}
 	d.tiebreak = tiebreak.New(tiebreak.Config{

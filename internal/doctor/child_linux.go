@@ -70,7 +70,7 @@ func (c *Child) run(ctx context.Context, s Subject) (f Facts, _ error) {
 	// This path leads to the running program, also after an upgrade has replaced its file.
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", ChildCommand)
 	answer, complaint := &cappedBuffer{room: maxAnswer}, &cappedBuffer{room: maxComplaint}
-	cmd.Args[0], cmd.Env = os.Args[0], []string{} // without NOTIFY_SOCKET and the drivers' credentials
+	cmd.Args[0], cmd.Env = os.Args[0], []string{} // the child must not get NOTIFY_SOCKET or the drivers' credentials
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(request), answer, complaint
 	switch err := cmd.Run(); {
 	case ctx.Err() != nil:

@@ -38,7 +38,8 @@ func Gather(s Subject) (Facts, error) {
 func (f *Facts) testDisk(s Subject) {
 	var err error
 	f.Fsync, err = fsyncTime(s.DataDir)
-	if f.NoDataDir = s.Fresh && errors.Is(err, os.ErrNotExist); err != nil && !f.NoDataDir {
+	f.NoDataDir = s.Fresh && errors.Is(err, os.ErrNotExist)
+	if err != nil && !f.NoDataDir {
 		f.FsyncError = display.Clean(err.Error())
 	}
 }
@@ -57,7 +58,8 @@ func gatherTables(s Subject) (Facts, error) {
 	f.Interfaces, f.Others, f.Missing = s.choose(all)
 	markShapers(f.Interfaces)
 	readSettings(f.Interfaces)
-	if f.VMACs, err = listVMACs(); err != nil {
+	f.VMACs, err = listVMACs()
+	if err != nil {
 		return Facts{}, err
 	}
 	listeners, listenersErr := listListeners()
@@ -138,7 +140,8 @@ func listInterfaces(s Subject) ([]Interface, error) {
 	for _, a := range addrs {
 		ip, _ := netip.AddrFromSlice(a.IP)
 		ones, _ := cmp.Or(a.Peer, a.IPNet).Mask.Size()
-		if ip = ip.Unmap(); ip.IsValid() && !s.isVIP(ip) && len(own[a.LinkIndex]) < maxAddresses {
+		ip = ip.Unmap()
+		if ip.IsValid() && !s.isVIP(ip) && len(own[a.LinkIndex]) < maxAddresses {
 			own[a.LinkIndex] = append(own[a.LinkIndex], netip.PrefixFrom(ip, ones))
 		}
 	}

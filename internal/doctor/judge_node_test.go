@@ -19,7 +19,7 @@ func healthy() Facts {
 func TestJudgeNodeHealthy(t *testing.T) {
 	for _, f := range judgeNode(healthy()) {
 		if f.Result != OK || f.Do != "" || f.Node != "lb1" || f.Seen == "" {
-			t.Errorf("%+v", f)
+			t.Errorf("judgeNode(healthy()) has %+v, want OK for lb1, with an observation and no advice", f)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestJudgeNodeOtherInterface(t *testing.T) {
 	f.Interfaces = append(f.Interfaces, other)
 	for _, got := range judgeNode(f) {
 		if got.Result != OK {
-			t.Errorf("%+v", got)
+			t.Errorf("judgeNode has %+v, want only OK", got)
 		}
 	}
 	f.Interfaces[0].VIPs = nil // no address anywhere yet: all may get one

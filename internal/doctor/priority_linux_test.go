@@ -11,7 +11,8 @@ func TestMissingRealTimePriorityCountsOnlyIfItWasWanted(t *testing.T) {
 	for value, want := range map[string]bool{"": false, "1": true} {
 		t.Setenv(sched.EnvRealTime, value)
 		var f Facts
-		if f.readPriority(); f.RealTimeRefused != want {
+		f.readPriority()
+		if f.RealTimeRefused != want {
 			t.Errorf("with %s=%s, RealTimeRefused = %v, want %v", sched.EnvRealTime, value, f.RealTimeRefused, want)
 		}
 	}

@@ -59,7 +59,7 @@ type Owner struct {
 type leadership struct {
 	term        uint64
 	leading     bool
-	since       time.Duration // when the loop first saw this term and role, or resumed after a lapse
+	since       time.Duration // the time when the loop first saw this term and role, or resumed after a lapse
 	policy      policy.State
 	successor   Successor
 	pinned      bool     // an operator moved the group here, so it is not preempted

@@ -24,7 +24,7 @@ const (
 type FileStat struct {
 	Mode   fs.FileMode
 	UID    uint32
-	Target string // of a symbolic link
+	Target string // the target of a symbolic link
 }
 
 // Files is the file system that the security check reads. The configuration loader and the
@@ -56,7 +56,7 @@ func (f Files) Walk(path string) (Path, error) {
 	var p Path
 	at, links := "/", 0
 	for parts := append([]string{""}, SplitPath(path)...); len(parts) > 0; {
-		next := filepath.Join(at, parts[0]) // also right for "..", because at has no links
+		next := filepath.Join(at, parts[0]) // Join is also right for "..", because at has no links
 		parts = parts[1:]
 		st, err := f.Lstat(next)
 		if err != nil {
@@ -65,7 +65,8 @@ func (f Files) Walk(path string) (Path, error) {
 		p.Unsafe = cmp.Or(p.Unsafe, changeable(next, st))
 		switch {
 		case st.Mode&fs.ModeSymlink != 0:
-			if links++; links > maxSymlinks {
+			links++
+			if links > maxSymlinks {
 				return Path{}, &fs.PathError{Op: "examine", Path: path, Err: syscall.ELOOP}
 			}
 			if filepath.IsAbs(st.Target) {

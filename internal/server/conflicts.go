@@ -70,7 +70,7 @@ type conflict struct {
 type conflictRecord struct {
 	seen       map[claimant]*conflict
 	total      uint64
-	reported   []health.Conflict // as reported to other nodes at reportedAt
+	reported   []health.Conflict // the conflicts that other nodes were told at reportedAt
 	reportedAt time.Duration
 	// lines counts the log lines until linesEnd; the key is whether they are about members.
 	lines    map[bool]int
@@ -190,7 +190,7 @@ type ConflictDetector struct {
 	mu         sync.Mutex
 	virtualIPs conflictRecord // claims of virtual addresses
 	duplicates conflictRecord // claims of this node's own addresses
-	asked      time.Duration  // when fresh links were last asked for
+	asked      time.Duration  // the time of the last request for fresh links
 }
 
 // A deferredClaim is judged at due; see preemptionClaims.

@@ -38,7 +38,8 @@ func DoctorAlone(ctx context.Context, c *config.Config, advertise func(id store.
 			a.trusted = unreadable == nil
 		}
 	}
-	if a.external, err = pki.LoadExternal(c.Raft.TLS.CA, c.Raft.TLS.Cert, c.Raft.TLS.Key); err != nil {
+	a.external, err = pki.LoadExternal(c.Raft.TLS.CA, c.Raft.TLS.Cert, c.Raft.TLS.Key)
+	if err != nil {
 		a.trusted, unreadable = false, err
 	}
 	a.peers = append(cache.Addresses, c.Raft.Peers...)
@@ -148,7 +149,8 @@ func (a alone) reach(ctx context.Context, peer *doctor.Member) doctor.Dial {
 	if err == nil && a.trusted {
 		sent := time.Now()
 		var h cluster.Hello
-		if h, err = a.host.Hello(bounded, peer.Address, a.secret, a.external, a.id.NodeID); err == nil {
+		h, err = a.host.Hello(bounded, peer.Address, a.secret, a.external, a.id.NodeID)
+		if err == nil {
 			peer.Clock = doctor.ReadClock(sent, time.Now(), h.Clock)
 			if state.CheckName(h.Name) == nil {
 				peer.Name = h.Name

@@ -16,7 +16,7 @@ import (
 // drainTimes holds the times at which the drained nodes were drained.
 type drainTimes struct {
 	mu     sync.Mutex
-	byNode map[string]time.Time // by node ID
+	byNode map[string]time.Time // the key is a node ID
 }
 
 func (d *drainTimes) note(nodeID string, at time.Time) {

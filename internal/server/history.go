@@ -34,7 +34,8 @@ func movesOf(t GroupView) []state.Move {
 	moves := t.State().Moves
 	if view := t.Owner.View(); view.Unrecorded != nil && (view.Owning || t.Group.Standing().LeaderID == "") {
 		m := *view.Unrecorded
-		if m.Seq = 1; len(moves) > 0 {
+		m.Seq = 1
+		if len(moves) > 0 {
 			m.Seq += moves[len(moves)-1].Seq
 		}
 		moves = append(slices.Clip(moves), m)

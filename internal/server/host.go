@@ -88,7 +88,8 @@ func (l Linux) Gather(ctx context.Context, s doctor.Subject) (doctor.Facts, erro
 
 func (Linux) Probe(ctx context.Context, s doctor.Subject, plan doctor.Plan) (_ doctor.Probed, err error) {
 	plan.Local = s.Local
-	if plan.Interfaces, err = doctor.Interfaces(s); err != nil {
+	plan.Interfaces, err = doctor.Interfaces(s)
+	if err != nil {
 		return doctor.Probed{}, err
 	}
 	return doctor.Probe(ctx, plan)

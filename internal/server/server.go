@@ -101,7 +101,7 @@ type Config struct {
 	File   File
 	// Reports gives the members' health reports, and this node's own address faults.
 	Reports interface {
-		Seen() map[string]health.Seen // by node ID
+		Seen() map[string]health.Seen // the key is a node ID
 		AddressFaults() []api.Trouble
 	}
 	Quorum    *QuorumWatch

@@ -73,7 +73,8 @@ func (srv *Server) tryHere(ctx context.Context, c state.SetCommand) (t trial, _ 
 	if err := srv.tryPage(now.PageAt(srv.Node.Advertise()), next.PageAt(srv.Node.Advertise())); err != nil {
 		t.Page = err.Error()
 	}
-	if t.Provider, err = srv.tryCloud(ctx, asked.Cloud, srv.Node.Known().Instances); err != nil {
+	t.Provider, err = srv.tryCloud(ctx, asked.Cloud, srv.Node.Known().Instances)
+	if err != nil {
 		t.Cloud, t.CloudFix = err.Error(), api.HintOf(err)
 	}
 	return t, nil

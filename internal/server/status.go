@@ -209,7 +209,8 @@ func (srv *Server) groupNodes(t GroupView, ownPriority int, owner string, report
 	var out []api.GroupNode
 	for _, n := range srv.reporting(t, reports) {
 		v := api.GroupNode{Name: n.Name, Priority: n.Priority, Owner: owner != "" && n.Name == owner, Fault: len(n.Faults) > 0 && !n.Drained && !n.Witness}
-		if v.Missing = n.Coverage.Missing; n.Self {
+		v.Missing = n.Coverage.Missing
+		if n.Self {
 			v.Priority = ownPriority
 		}
 		if h := inGroup[n.ID]; h.Known {

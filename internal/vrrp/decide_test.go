@@ -22,7 +22,7 @@ func TestDecideHybrid(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		in   hybridInputs
-		want hybridDecision // without why
+		want hybridDecision // the decision without its field why
 		why  string
 	}{
 		"neither leads nor speaks":                  {hybridInputs{speaks: true, started: true}, hybridDecision{}, "this node is not the Raft owner"},
@@ -43,7 +43,8 @@ func TestDecideHybrid(t *testing.T) {
 		if !strings.Contains(got.why, c.why) {
 			t.Errorf("%s: %q lacks %q", name, got.why, c.why)
 		}
-		if got.why = ""; got != c.want {
+		got.why = ""
+		if got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
@@ -61,7 +62,7 @@ func TestHybridAddressNeedsBothLeaseAndVRRPMaster(t *testing.T) {
 							in := hybridInputs{own: own, successor: successor, speaks: speaks, started: started, master: master, fault: fault, other: "x"}
 							d := decideHybrid(in)
 							if d.up && (!own || speaks && (!master || !d.entitled)) || d.entitled && !own || d.entitled && d.handedOver {
-								t.Errorf("%+v: %+v", in, d)
+								t.Errorf("decideHybrid(%+v) = %+v; want addresses only with the lease and, under VRRP, as an entitled master", in, d)
 							}
 						}
 					}
@@ -115,19 +116,19 @@ func TestRouterSettingsExcludeThePriority(t *testing.T) {
 	s := settingsOf(in)
 	if s.net.Interface != "eth0" || s.net.VRID != 51 || s.net.Source != addr("10.0.0.9") || s.net.TTL != 64 || !s.net.IgnoreCarrier ||
 		s.net.VMAC == nil || !reflect.DeepEqual(*s.net.VMAC, vrrpnet.VMAC{Name: "x", Prefix: "vrrp", TransmitBase: true}) {
-		t.Errorf("%+v", s.net)
+		t.Errorf("settingsOf gave the network settings %+v, want those of the file", s.net)
 	}
 	if s.expect.Version != 3 || s.expect.Interval != in.AdvertInt || !s.expect.AddressOwner || s.expect.Checksum != vrrpcompat.ChecksumPlain ||
 		!s.expect.Addresses.Skip || !s.expect.CheckUnicastSource ||
 		!reflect.DeepEqual(s.expect.Peers, []vrrpcompat.Peer{{Address: addr("10.0.0.8")}, {Address: addr("10.0.0.7"), MinTTL: 63, MaxTTL: 65}}) {
-		t.Errorf("%+v", s.expect)
+		t.Errorf("settingsOf expects %+v of peers, want the settings of the file", s.expect)
 	}
 	if m := s.machine; !m.Hybrid || m.DownTimerAdverts != 4 || !m.LowerPrioNoAdvert || !m.HigherPrioSendAdvert || !m.Accept {
-		t.Errorf("%+v", m)
+		t.Errorf("settingsOf gave the state machine %+v, want the settings of the file", m)
 	}
 	v2 := settingsOf(instanceFrom(t, "vrrp only\nauthentication {\nauth_type PASS\nauth_pass abc\n}"))
 	if v2.machine.Hybrid || v2.expect.AuthType != vrrpcompat.AuthPass || v2.expect.Auth != vrrpcompat.Password("abc") || v2.expect.Version != 2 {
-		t.Errorf("%+v", v2)
+		t.Errorf("settingsOf = %+v, want plain VRRP version 2 with the password abc", v2)
 	}
 	// What only differs in priority and addresses needs no other router.
 	if !reflect.DeepEqual(settingsOf(instanceFrom(t, "vrrp only\npriority 7")), settingsOf(instanceFrom(t, "vrrp only\npriority 9"))) {

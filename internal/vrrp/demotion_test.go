@@ -132,7 +132,8 @@ func TestPriorityWithADeadService(t *testing.T) {
 		r := newRig(t)
 		r.conf.Stage, r.conf.Instances[0].Priority, r.tracked.Down = tt.stage, tt.priority, true
 		r.state.Instances = placement.InstancesOf(r.conf)
-		if r.turn(true, false, false); int(r.last().st.Priority) != tt.want {
+		r.turn(true, false, false)
+		if int(r.last().st.Priority) != tt.want {
 			t.Errorf("stage %q, priority %d: the router advertises %d, want %d", tt.stage, tt.priority, r.last().st.Priority, tt.want)
 		}
 	}

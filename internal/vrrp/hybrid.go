@@ -46,7 +46,7 @@ type Hybrid struct {
 	tasks      tasks
 
 	mu      sync.Mutex
-	routers map[string]*virtualRouter // by instance
+	routers map[string]*virtualRouter // the key is an instance's name
 }
 
 // A Member is a cluster member's VRRP state in one instance.
@@ -106,7 +106,7 @@ type virtualRouter struct {
 	speaker      speaker // nil: the instance does not speak
 	sink         vrrpnet.Sink
 	settings     speakerSettings
-	began        time.Duration // of the speaker
+	began        time.Duration // the time when the speaker started
 	stop         func()
 	addrs        []netip.Addr
 	priority     uint8
@@ -184,7 +184,8 @@ func (h *Hybrid) Follow(s *state.State, owning bool) {
 		}
 		spoke := p.speaks
 		p.fault = ""
-		if p.speaks = in.VRRP != "" && !aboutToSpeak(c, in.Name); p.speaks {
+		p.speaks = in.VRRP != "" && !aboutToSpeak(c, in.Name)
+		if p.speaks {
 			h.configure(p, in, c, services, owning, noSlot)
 		} else {
 			h.release(p)
@@ -319,7 +320,8 @@ func (h *Hybrid) reconfigure(p *virtualRouter, s speakerSettings) bool {
 		return false
 	}
 	c := s.config(p.addrs, p.priority, p.sink, h.log.With("instance", p.name))
-	if c.Options.IsVirtual = h.isVirtual; p.speaker.Reconfigure(c) != nil {
+	c.Options.IsVirtual = h.isVirtual
+	if p.speaker.Reconfigure(c) != nil {
 		return false // a new router reports the error
 	}
 	p.settings = s
@@ -426,7 +428,7 @@ func (h *Hybrid) Decide(own, successor bool, out []string) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, p := range h.routers { // before a sync group asks whether its members would preempt
+	for _, p := range h.routers { // all routers contend before a sync group asks whether its members would preempt
 		p.contend(own && p.fault == "" && !p.demotion.active && !slices.Contains(out, p.name))
 	}
 	waiting := h.waiting()

@@ -123,7 +123,8 @@ func (p *Plain) instruct(vr *plainRouter) {
 func (p *Plain) follow(vr *plainRouter) vip.Wanted {
 	m, st := vr.slot.Checkpoint(), vrrpnet.Status{}
 	if vr.speaker != nil {
-		if st = vr.speaker.Status(); st.State == vrrpcompat.Master {
+		st = vr.speaker.Status()
+		if st.State == vrrpcompat.Master {
 			vr.slot.Mastered(m)
 			vr.inputs.master = vr.slot.Permitted()
 		}
@@ -143,7 +144,8 @@ func (p *Plain) follow(vr *plainRouter) vip.Wanted {
 	// A term of ownership ends with a loss, and routers come and go.
 	term, own := m.Losses+1, false
 	if d.up {
-		if own, _ = vr.slot.Open(term); own {
+		own, _ = vr.slot.Open(term)
+		if own {
 			vr.slot.Gate.Renew(term, st.Until)
 		}
 	}
@@ -175,7 +177,7 @@ func (p *Plain) configure(vr *plainRouter, s speakerSettings, addrs []netip.Addr
 	if err != nil {
 		return err
 	}
-	r.Shutdown() // until the decision is to take part
+	r.Shutdown() // the speaker is silent until this node decides to take part
 	vr.speaker, vr.settings, vr.addrs, vr.priority, vr.began, vr.claims = r, s, addrs, priority, p.now(), 0
 	vr.stop = p.tasks.start(func(ctx context.Context) error {
 		var ends sync.WaitGroup

@@ -119,12 +119,12 @@ func problemText(s speakerSettings, n vrrpnet.Note) string {
 		return fmt.Sprintf("has a clock that differs from this node's by more than time_window (%ss): this node ignores it", seconds(s.expect.HMAC.Window))
 	case vrrpcompat.DropReplay.String():
 		return "sent a repeated advertisement (auth_hmac): the packet was replayed, or the router's clock went back"
-	case vrrpcompat.DropInterval.String(): // and MismatchInterval
+	case vrrpcompat.DropInterval.String(): // MismatchInterval has the same name
 		if n.Dropped {
 			return fmt.Sprintf("has a different advert_int%s than this node (%ss): they ignore each other", detail, seconds(own.Interval))
 		}
 		return fmt.Sprintf("has a different advert_int%s than this node (%ss); the master's value applies", detail, seconds(own.Interval))
-	case vrrpcompat.DropAddressList.String(): // and MismatchAddresses
+	case vrrpcompat.DropAddressList.String(): // MismatchAddresses has the same name
 		text := fmt.Sprintf("has a different virtual_ipaddress list%s than this node; keepalived up to 2.3.2 drops our advertisements", detail)
 		if n.Dropped {
 			text += ", and this node drops that router's"

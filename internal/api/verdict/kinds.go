@@ -11,7 +11,7 @@ import (
 type Kind struct {
 	code     string
 	severity api.Severity
-	exit     int    // of raftvip status
+	exit     int    // the exit code of raftvip status
 	fix      string // NODE stands for the problem's node
 	causes   []*Kind
 	// Check is the check of raftvip doctor that reports the problem, or "" for "health".

@@ -312,7 +312,8 @@ func TestNarrowKeepsTheProblemsOfOneGroup(t *testing.T) {
 		st.Groups[1].Name = "mail" // a second group with the failing check
 		st.Groups[0].Troubles = []api.Trouble{{Node: "lb2", Kind: api.TroubleDown}}
 		Judge(&st, time.Now(), nil)
-		if Narrow(&st, group); codesOf(st) != want || len(st.Warnings) != len(st.Problems) || (st.Health.State == api.Healthy) != (group == "db") {
+		Narrow(&st, group)
+		if codesOf(st) != want || len(st.Warnings) != len(st.Problems) || (st.Health.State == api.Healthy) != (group == "db") {
 			t.Errorf("group %s: [%s] %s, want [%s]", group, codesOf(st), st.Health, want)
 		}
 	}

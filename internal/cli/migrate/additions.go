@@ -55,7 +55,8 @@ func (m *Migration) tellAdditions(ctx context.Context) error {
 		return err
 	}
 	var dropIns, inherited []string
-	if dropIns = strings.Fields(paths); m.old.Alias {
+	dropIns = strings.Fields(paths)
+	if m.old.Alias {
 		dropIns, inherited = nil, dropIns
 	}
 	added, unread := m.additions(unit, dropIns)

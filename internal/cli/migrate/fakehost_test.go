@@ -145,7 +145,8 @@ func (h *fakeHost) ReadRegister(context.Context, *config.Config, string) error {
 func (h *fakeHost) Check(_ context.Context, c *config.Config) (r check.Report, _ error) {
 	for _, in := range c.Instances {
 		for _, ref := range in.TrackScripts {
-			if h.tried = append(h.tried, ref.Name); ref.Name == h.failing {
+			h.tried = append(h.tried, ref.Name)
+			if ref.Name == h.failing {
 				terms := []check.Term{{Kind: check.KindScript, Name: ref.Name, Known: true}}
 				r.Instances = append(r.Instances, check.InstanceReport{Name: in.Name, Faults: []string{ref.Name + " failed"}, Terms: terms})
 			}
@@ -295,12 +296,14 @@ func (h *fakeHost) wantFiles(want ...string) {
 	h.t.Helper()
 	var got []string
 	testutil.Must(h.t, filepath.WalkDir(h.root, func(path string, d fs.DirEntry, err error) error {
-		if path, _, _ = strings.Cut(strings.TrimPrefix(path, h.root), "-2000"); err == nil && !d.IsDir() && path != oldFile {
+		path, _, _ = strings.Cut(strings.TrimPrefix(path, h.root), "-2000")
+		if err == nil && !d.IsDir() && path != oldFile {
 			got = append(got, path)
 		}
 		return err
 	}))
-	if slices.Sort(want); !slices.Equal(got, want) {
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
 		h.t.Errorf("files:\n got %q\nwant %q", got, want)
 	}
 }

@@ -260,7 +260,8 @@ func (m *siteMachine) status() (st api.Status) {
 	v := api.VirtualRouter{Instance: "V", AdvertInt: 1, Source: m.address(), Up: master == m}
 	isMember := func(o *siteMachine) bool { return o.cluster == c && o.votes }
 	if master != nil && master != m {
-		if v.Master = (&api.VRRPMaster{Address: master.address()}); isMember(master) {
+		v.Master = (&api.VRRPMaster{Address: master.address()})
+		if isMember(master) {
 			v.Master.Node = master.name()
 		}
 	}
@@ -295,7 +296,8 @@ func (s *fakeSite) Interrupt(machine int, line, text string) slips.Result {
 	has := func(flag string) bool { return slices.Contains(words, flag) }
 	o := Options{Force: has("--force"), KeepVRRP: has("--keep-vrrp"), Finish: has("--finish")}
 	if words[0] == "echo" {
-		if o.Token, o.Peer = words[1], words[5]; !has("--token-file") {
+		o.Token, o.Peer = words[1], words[5]
+		if !has("--token-file") {
 			return slips.Result{Text: "error: --token-file is missing", Failed: true} // package cli reads the flags
 		}
 	}

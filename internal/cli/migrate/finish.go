@@ -17,7 +17,8 @@ const reportsWithin = 5 * time.Second
 
 func (m *Migration) census(ctx context.Context) (c census, err error) {
 	c.file, c.invitedMasters = m.file, m.invited.masters
-	if c.own, err = m.Host.Addresses(); err != nil {
+	c.own, err = m.Host.Addresses()
+	if err != nil {
 		return c, err
 	}
 	c.Status, err = m.status(ctx)
@@ -44,7 +45,8 @@ func (m *Migration) settle(ctx context.Context, mayEndVRRP bool) (complete bool,
 		m.tell(notice{loss: "VRRP stays on, because " + found.text})
 		return false, nil
 	}
-	if err = m.await(ctx, "VRRP is off", func() error { return m.stage(ctx, config.StageDone) }); err == nil {
+	err = m.await(ctx, "VRRP is off", func() error { return m.stage(ctx, config.StageDone) })
+	if err == nil {
 		complete, err = m.watch(ctx, c)
 	}
 	if err != nil { // nothing has shown that the site is safe without VRRP

@@ -33,7 +33,8 @@ const invitationMark, namingMark = "+", "."
 
 func parseInvitation(text string) (in invitation) {
 	parts := strings.Split(strings.TrimSpace(text), invitationMark)
-	if in.token = parts[0]; len(parts) > 1 {
+	in.token = parts[0]
+	if len(parts) > 1 {
 		in.digest, in.barred = parts[1], parts[2:]
 	}
 	if names, rest, found := strings.Cut(parts[len(parts)-1], namingMark); found && len(in.barred) > 0 {

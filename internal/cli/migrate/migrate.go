@@ -154,7 +154,8 @@ func (m *Migration) proceed(ctx context.Context, mayEndVRRP bool) error {
 
 // serve is settle, and returns when every address is served.
 func (m *Migration) serve(ctx context.Context, mayEndVRRP bool) (complete bool, err error) {
-	if complete, err = m.settle(ctx, mayEndVRRP); err != nil {
+	complete, err = m.settle(ctx, mayEndVRRP)
+	if err != nil {
 		return false, err
 	}
 	return complete, m.awaitStatus(ctx, "every address is served", served)
@@ -361,7 +362,8 @@ func (m *Migration) awaitTakeover(ctx context.Context) error {
 		err := m.vacated(m.barred)
 		if err != nil && mayShare && time.Since(began) > takeoverTime(m.file) {
 			var unknown error
-			if shared, unknown = m.servedElsewhere(ctx); shared {
+			shared, unknown = m.servedElsewhere(ctx)
+			if shared {
 				return nil
 			}
 			return errors.Join(err, unknown)

@@ -23,7 +23,7 @@ const (
 	intoRaftBlock = "into the raft block of " + configfile.DefaultConfigPath + " on both machines"
 	noFailover    = "a pair would not fail over when its owner loses power, because "
 	orForce       = "or accept the loss with --force"
-	maxTimeout    = 10 * time.Second // of heartbeat_timeout
+	maxTimeout    = 10 * time.Second // the longest heartbeat_timeout
 )
 
 var (

@@ -72,7 +72,8 @@ func (m *Migration) readFiles() error {
 			return err
 		}
 		// raftvip's file may be a copy of keepalived's, which would define each instance twice.
-		if m.withOwn = len(own.Instances) == 0; !m.withOwn {
+		m.withOwn = len(own.Instances) == 0
+		if !m.withOwn {
 			fmt.Fprintf(m.Progress, "warning: %s has instances of its own, and will not be read any more\n", path)
 		}
 	}

@@ -123,7 +123,7 @@ func (thisHost) ReadRegister(ctx context.Context, c *config.Config, location str
 	defer running.Wait()
 	ctx, stop := context.WithTimeout(ctx, registerWithin)
 	defer stop()
-	running.Go(func() { _ = client.Run(ctx) }) // if it fails, so does the read
+	running.Go(func() { _ = client.Run(ctx) }) // if Run fails, Read fails too
 	_, _, err = client.Read(ctx, "migrate")
 	return err
 }

@@ -93,7 +93,8 @@ func (m *Migration) resume() (begun bool, err error) {
 	if err != nil {
 		return false, ignoreMissing(err)
 	}
-	if m.old, err = recorded(text); err != nil {
+	m.old, err = recorded(text)
+	if err != nil {
 		err = fmt.Errorf("%s: the line %q is missing or damaged: %w", configfile.MigratedPath, recordMark, err)
 		return false, api.WithHint(err, `copy that file from the other machine, or see "A damaged migrated.conf" in docs/migration-reference.md`)
 	}

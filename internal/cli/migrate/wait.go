@@ -65,7 +65,8 @@ func gaveUp(ctx context.Context, what string, last error) error {
 }
 
 func (m *Migration) status(ctx context.Context) (st api.Status, err error) {
-	if err = m.Call(ctx, api.PathStatus, struct{}{}, &st); err == nil && st.Phase != "" {
+	err = m.Call(ctx, api.PathStatus, struct{}{}, &st)
+	if err == nil && st.Phase != "" {
 		err = errors.New(st.Phase)
 	}
 	return st, err

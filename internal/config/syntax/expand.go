@@ -11,7 +11,7 @@ import (
 // Bounds of expansion. They are far above any file in use, and keep
 // definitions that contain each other from using up time and memory.
 const (
-	maxExpansions   = 1000    // in one line
+	maxExpansions   = 1000    // expansions in one line
 	maxExpandedLine = 1 << 16 // bytes
 	maxExpandDepth  = 32      // definitions of several lines inside each other
 )
@@ -92,7 +92,8 @@ func (p *parser) expand(text string, pos Pos) (lines []string, ok bool) {
 			continue
 		}
 		text = text[:i] + value + text[end:]
-		if expansions++; expansions > maxExpansions || len(text) > maxExpandedLine {
+		expansions++
+		if expansions > maxExpansions || len(text) > maxExpandedLine {
 			p.errorf(pos, "definition $%s grows without end: it contains itself, or too many others", name)
 			return nil, false
 		}

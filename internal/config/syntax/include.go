@@ -119,7 +119,8 @@ func (p *parser) includeFile(name string) error {
 	if len(p.including) > maxIncludeDepth {
 		return fmt.Errorf("includes nested more than %d deep", maxIncludeDepth)
 	}
-	if p.includes++; p.includes > maxIncludes {
+	p.includes++
+	if p.includes > maxIncludes {
 		p.halted = true
 		return fmt.Errorf("more than %d includes", maxIncludes)
 	}
@@ -193,7 +194,8 @@ func firstBraces(s string) (open int, alternatives []string, end int) {
 					start = i + 1
 				}
 			case '}':
-				if depth--; depth == 0 {
+				depth--
+				if depth == 0 {
 					if parts != nil {
 						return open, append(parts, s[start:i]), i + 1
 					}

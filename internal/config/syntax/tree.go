@@ -54,7 +54,7 @@ type Problem struct {
 // A Pos is a position in a configuration file. The zero Pos means unknown.
 type Pos struct {
 	File string
-	Line int // from 1; 0: the file as a whole
+	Line int // the first line is 1; 0 means the whole file
 }
 
 // String returns "file:line", "file" if the line is unknown, or "-" if the position is unknown.

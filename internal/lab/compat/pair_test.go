@@ -61,7 +61,7 @@ type pairNode struct {
 	*cluster.Node
 	keeper *pair.Keeper
 	start  func()
-	round  uint64 // as recorded
+	round  uint64 // the round in the recorded data
 }
 
 // openPairNode opens a node, and checks its record against what the old version said of it.

@@ -93,7 +93,8 @@ func (s *cardSite) addRegisterBehindEth1() (out string) {
 
 func (s *cardSite) saysOnce(out, text string) {
 	s.t.Helper()
-	if s.t.Log(out); strings.Count(out, text) != 1 {
+	s.t.Log(out)
+	if strings.Count(out, text) != 1 {
 		s.t.Errorf("want %q once", text)
 	}
 }
@@ -103,7 +104,8 @@ func (s *cardSite) awaitOutput(command, text string, wanted bool) (out string) {
 	s.t.Helper()
 	netlab.MustWait(s.t, time.Minute, fmt.Sprintf("%q in %s to be %v", text, command, wanted), func() error {
 		r, err := s.a.Run(s.t.Context(), command)
-		if out = strings.Join(strings.Fields(r.Stdout+r.Stderr), " "); err == nil && strings.Contains(out, text) != wanted {
+		out = strings.Join(strings.Fields(r.Stdout+r.Stderr), " ")
+		if err == nil && strings.Contains(out, text) != wanted {
 			return fmt.Errorf("it prints:\n%s", r)
 		}
 		return err

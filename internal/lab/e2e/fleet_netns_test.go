@@ -238,7 +238,7 @@ func (g *guide) enter(m *netlab.Machine, c typedCommand) {
 			return nil
 		case c.output == "" && o.Code != exitNoLeader && !onlyLooks.MatchString(line):
 			journal, _ := m.Journal(g.ctx, "raftvip")
-			g.t.Fatalf("%s# %s: %v\n%s", m.Name, line, o, journal)
+			g.t.Fatalf("%s# %s: %v\nwant success; journal:\n%s", m.Name, line, o, journal)
 		}
 		return fmt.Errorf("%v", o)
 	})

@@ -16,7 +16,7 @@ func (f *fleet) followOrderingHints(said, unit string) {
 	f.t.Helper()
 	if edit := regexp.MustCompile(`write "(systemctl \S+) stop"`).FindStringSubmatch(said); edit != nil {
 		f.t.Errorf("migrate advises an edit of the hook: %s", edit[0])
-		f.runAll("sed -Ei 's/systemctl (stop|restart)/" + edit[1] + ` \1/' /usr/local/bin/role`) // to show its harm
+		f.runAll("sed -Ei 's/systemctl (stop|restart)/" + edit[1] + ` \1/' /usr/local/bin/role`) // the test follows the advice, to show its harm
 	}
 	for _, command := range regexp.MustCompile("mkdir -p .*").FindAllString(said, -1) {
 		f.runAll(command)

@@ -64,7 +64,7 @@ func follow(ctx context.Context, t *testing.T, on map[string]*netlab.Machine, do
 		t.Logf("%s# %s\n%v", typed[1], command, o)
 		if o.Code != 0 {
 			journal, _ := on[typed[1]].Journal(ctx, "")
-			t.Fatalf("%s# %s: %v\n%s", typed[1], command, o, journal)
+			t.Fatalf("%s# %s: %v\nwant exit code 0; journal:\n%s", typed[1], command, o, journal)
 		}
 		if ticket, err := TicketFrom(o.Stdout); err == nil {
 			token = ticket.Token
@@ -83,7 +83,7 @@ func TestJoinWaitsForLeader(t *testing.T) {
 	if err := c.Found(t.Context(), "--vip", vip4.String()+"/24"); err != nil {
 		t.Fatal(err)
 	}
-	run(t, c.Nodes[0], "tiebreak", "set", "off") // so that one node is no majority
+	run(t, c.Nodes[0], "tiebreak", "set", "off") // one node is then no majority
 	r, err := c.Nodes[0].Must(t.Context(), "token", "create")
 	if err != nil {
 		t.Fatal(err)

@@ -36,7 +36,7 @@ func TestSitesOfARelease(t *testing.T) {
 // runSites runs the cases that RAFTVIP_SITE_CASES matches. That pattern sees "SITE: CASE", as in the results.
 func runSites(t *testing.T, cases map[*siteKind][]siteCase) {
 	wanted, tally := get[*regexp.Regexp](t)(regexp.Compile(os.Getenv("RAFTVIP_SITE_CASES"))), new(siteTally)
-	t.Cleanup(func() { t.Log(tally) }) // after the parallel sites
+	t.Cleanup(func() { t.Log(tally) }) // a cleanup runs after the parallel sites
 	for _, k := range siteKinds {
 		due := slices.DeleteFunc(cases[k], func(c siteCase) bool { return !wanted.MatchString(k.name + ": " + c.String()) })
 		if len(due) > 0 {

@@ -180,7 +180,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		putHook(put, h)
 	}
 	putKeepalived(put, st, c.source.Instances(st))
-	started, _ := time.Parse(time.RFC3339, st.Node.Started) // without it all moves count
+	started, _ := time.Parse(time.RFC3339, st.Node.Started) // all moves count if the start time is unknown
 	c.moves.collect(out, put, c.source.History, started)
 	c.source.Timings.collect(out, st)
 }

@@ -80,8 +80,8 @@ type Watcher struct {
 	report atomic.Pointer[Report]
 
 	// The other fields belong to Run.
-	meters        map[string]lossMeter   // by node ID
-	detourWatches map[string]detourWatch // by node ID
+	meters        map[string]lossMeter   // the key is a node ID
+	detourWatches map[string]detourWatch // the key is a node ID
 	lastLANs      []advertise.OtherLAN
 }
 

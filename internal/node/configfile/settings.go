@@ -116,7 +116,7 @@ func (s Settings) Raft() config.Raft {
 // bare returns the configuration of a node whose file is unusable: the raft block, if that is
 // valid, and no instances.
 func (s Settings) bare() *config.Config {
-	host, _ := os.Hostname() // without one the file has to name the node
+	host, _ := os.Hostname() // without a host name, the file has to name the node
 	c := config.Default(host)
 	if r, ok := config.LoadRaft(cmp.Or(s.ConfigPath, DefaultPath()), s.options()); ok {
 		c.Raft = r

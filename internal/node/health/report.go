@@ -171,7 +171,7 @@ const caughtUpSlack = 16
 // the data that the results refer to.
 type Reader struct {
 	mu   sync.Mutex
-	last map[string]decodedReport // by node ID
+	last map[string]decodedReport // the key is a node ID
 }
 
 type decodedReport struct {

@@ -28,7 +28,7 @@ func TestAtNextBootWarnsOnlyOfAnUnblockedRival(t *testing.T) {
 	type files = map[string]string
 	for name, c := range map[string]struct {
 		files    files
-		old, new string // in what systemctl prints
+		old, new string // a replacement in the output of systemctl
 		fix      string
 	}{
 		"enabled":               {files: files{file: ours}, fix: disable},

@@ -77,7 +77,8 @@ func TestConflictsWithARunningKeepalivedAreReported(t *testing.T) {
 	} {
 		rival, unbalanced := cmp.Or(Rival(c.running, []netip.Addr{netip.MustParseAddr(c.addr)})), Unbalanced(c.running, loaded)
 		if (rival != "") != c.rival || (unbalanced != "") != c.unbalanced {
-			t.Errorf("%+v: %q, %q", c, rival, unbalanced)
+			t.Errorf("with %+v and %s: Rival = %q and Unbalanced = %q; want a text from Rival: %t, from Unbalanced: %t",
+				c.running, c.addr, rival, unbalanced, c.rival, c.unbalanced)
 		}
 	}
 }

@@ -28,7 +28,7 @@ type inspector struct {
 	looks int
 	// planned is the pause before the present look.
 	planned time.Duration
-	signs   map[string]signs // by service
+	signs   map[string]signs // the key is a service's name
 }
 
 // signs are the signs that a service is alive. A change is a reason to ask systemd.

@@ -96,7 +96,7 @@ func (t *tracked) exit(e Exit, marker, now time.Time) {
 		t.void = marker
 		t.see(marker, now)
 	}
-	t.askBy(now.Add(askSoon)) // for the cause, or for the new main process
+	t.askBy(now.Add(askSoon)) // systemd knows the cause, or the new main process
 }
 
 // overruleExit lets a void marker count again if systemd was asked after the exit, and calls the service up.

@@ -74,7 +74,8 @@ func TestAnswerCountsOnlyForItsMarker(t *testing.T) {
 		{"it has started since the question", "ActiveState=failed", second, true},
 	} {
 		s.see(step.marker, time.Now())
-		if s.hear(shown(step.properties, ""), first); s.runs() != step.runs {
+		s.hear(shown(step.properties, ""), first)
+		if s.runs() != step.runs {
 			t.Errorf("%s: runs is %t", step.what, s.runs())
 		}
 	}
@@ -98,7 +99,8 @@ func TestOnlyAQuickRestartIsAwaited(t *testing.T) {
 		s := tracked{marker: now.Add(-tt.ran), setUp: true}
 		s.see(time.Time{}, now)
 		s.hear(shown(tt.properties, tt.jobs), time.Time{})
-		if s.judge(now); s.returnsSoon(now.Add(tt.down)) != tt.want {
+		s.judge(now)
+		if s.returnsSoon(now.Add(tt.down)) != tt.want {
 			t.Errorf("%s: returnsSoon is %t", tt.what, !tt.want)
 		}
 	}
@@ -120,14 +122,16 @@ func TestCrashIsNamedAfterItsRestart(t *testing.T) {
 	} {
 		s := tracked{setUp: true, marker: first}
 		s.hear(shown("ActiveState=active NRestarts=2", ""), first)
-		if s.judge(first); s.shown.Cause != "" {
+		s.judge(first)
+		if s.shown.Cause != "" {
 			t.Errorf("restarts before the first answer count as %q", s.shown.Cause)
 		}
 		s.see(time.Time{}, second)
 		s.judge(second)
 		s.see(tt.marker, second)
 		s.hear(shown("Result=success "+tt.properties, ""), tt.marker)
-		if s.judge(second); s.shown.Cause != tt.want {
+		s.judge(second)
+		if s.shown.Cause != tt.want {
 			t.Errorf("%s: %q, want %q", tt.properties, s.shown.Cause, tt.want)
 		}
 	}

@@ -129,7 +129,7 @@ func pageAudience(page Value[string]) string {
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		return fmt.Sprintf("anyone who reaches port %s of a node or of a virtual address can read it, without a password", port)
 	}
-	if ip := net.ParseIP(host); host != "localhost" && !ip.IsLoopback() { // only a file can have that
+	if ip := net.ParseIP(host); host != "localhost" && !ip.IsLoopback() { // only a configuration file can name such a host
 		return fmt.Sprintf("anyone who reaches %s can read it, without a password", address)
 	}
 	return fmt.Sprintf("only the users of each node can read it, at http://%s/", address)

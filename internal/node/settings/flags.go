@@ -132,7 +132,8 @@ func drainText(s state.Settings) string {
 // readCloud reads a provider, and optionally the words that "announce cloud NAME" takes.
 func readCloud(c *state.SetCommand, text string) error {
 	words := strings.Fields(*unlessOff(text))
-	if c.Cloud = new(strings.Join(words, " ")); len(words) == 0 {
+	c.Cloud = new(strings.Join(words, " "))
+	if len(words) == 0 {
 		return nil
 	}
 	driver, known := message.CloudDrivers[words[0]]

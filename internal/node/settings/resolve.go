@@ -19,7 +19,7 @@ const byDefault, bySet = "default", "raftvip set"
 type Value[T comparable] struct {
 	Is     T
 	Source string
-	line   config.Pos // if that is the source
+	line   config.Pos // the line of the file, if the file is the source
 }
 
 // resolve is the rule for all settings: a line of the file wins over "raftvip set", and that over the default.

@@ -100,7 +100,8 @@ func (t *test) probePeer(ctx context.Context, peer string, g Gateway) (link stri
 	for _, target := range perLink(t.targets()) {
 		var station Station // the first try does without a unicast, which a firewall might log
 		for range testTries {
-			if err = t.probeOnce(ctx, peer, g, target, station); err == nil || errors.Is(err, ErrUndecided) {
+			err = t.probeOnce(ctx, peer, g, target, station)
+			if err == nil || errors.Is(err, ErrUndecided) {
 				break
 			}
 			station = t.knowledge().stations.of(peer, target.Link)

@@ -27,7 +27,8 @@ func Apply(s Settings) error {
 func (s Settings) applyPriority() (err error) {
 	if s.RealTime != 0 {
 		attr := &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: uint32(s.RealTime)}
-		if err = eachThread(func(tid int) error { return unix.SchedSetAttr(tid, attr, 0) }); err == nil {
+		err = eachThread(func(tid int) error { return unix.SchedSetAttr(tid, attr, 0) })
+		if err == nil {
 			return nil
 		}
 		err = fmt.Errorf("set real-time priority: %w", err)

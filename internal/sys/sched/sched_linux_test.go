@@ -44,7 +44,7 @@ func TestApplySetsThePriorityOfAllThreads(t *testing.T) {
 		cmd := exec.Command(os.Args[0], "-test.run", "^TestApplySetsThePriorityOfAllThreads$", "-test.v")
 		cmd.Env = append(os.Environ(), child+"=1")
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "all threads looked at") {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("the child process did not pass the test: %v\n%s", err, out)
 		}
 		return
 	}
@@ -85,7 +85,7 @@ func TestChildrenDoNotInheritAHighPriority(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		runtime.LockOSThread() // and the thread ends with this goroutine
+		runtime.LockOSThread() // the thread ends with this goroutine
 		if err := unix.Setpriority(unix.PRIO_PROCESS, 0, -1); err != nil {
 			t.Logf("this process may not be urgent (%v), so that what it does stays ordinary is all that is tested", err)
 		}
@@ -99,7 +99,7 @@ func TestChildrenDoNotInheritAHighPriority(t *testing.T) {
 		}
 		a, err := unix.SchedGetAttr(0, 0)
 		if err != nil || a.Nice != max(before.Nice, 0) || a.Policy != unix.SCHED_NORMAL {
-			t.Errorf("%+v, %v", a, err)
+			t.Errorf("after Ordinary, SchedGetAttr = %+v, %v; want SCHED_NORMAL with nice %d", a, err, max(before.Nice, 0))
 		}
 	}()
 	<-done
@@ -112,7 +112,7 @@ func TestNiceValueAppliesIfRealTimeIsRefused(t *testing.T) {
 		cmd := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.v")
 		cmd.Env = append(os.Environ(), child+"=1")
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS") {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("the child process did not pass the test: %v\n%s", err, out)
 		}
 		return
 	}

@@ -79,7 +79,8 @@ func Open(base netlink.Link, s Spec) (i *Interface, err error) {
 			i = nil
 		}
 	}()
-	if i.lock, err = lock(parentOf(base), s.Address); err != nil {
+	i.lock, err = lock(parentOf(base), s.Address)
+	if err != nil {
 		return i, err
 	}
 	name, err := s.freeName(base)
@@ -119,7 +120,8 @@ func Open(base netlink.Link, s Spec) (i *Interface, err error) {
 	if err := applyOwnSettings(name); err != nil {
 		return i, err
 	}
-	if i.stopKeeping, err = keepSettings(link); err != nil {
+	i.stopKeeping, err = keepSettings(link)
+	if err != nil {
 		return i, fmt.Errorf("watch the settings of %s: %w", name, err)
 	}
 	if s.Down {
@@ -250,7 +252,7 @@ func RemoveLeftovers() (names []string, err error) {
 		return nil, fmt.Errorf("list interfaces: %w", err)
 	}
 	var errs []error
-	before, used := make(map[int]string), make(map[int]bool) // by parent
+	before, used := make(map[int]string), make(map[int]bool) // the key is a parent's index
 	for _, link := range links {
 		a := link.Attrs()
 		if !Ours(link) {

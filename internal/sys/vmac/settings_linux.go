@@ -84,7 +84,7 @@ var held = holds{by: map[string]*hold{}}
 
 type holds struct {
 	mu sync.Mutex
-	by map[string]*hold // by path
+	by map[string]*hold // the key is a setting's path
 }
 
 type hold struct {
@@ -135,7 +135,8 @@ func (h *holds) releaseLocked(all []setting) {
 		if x == nil {
 			continue
 		}
-		if x.count--; x.count > 0 {
+		x.count--
+		if x.count > 0 {
 			continue
 		}
 		delete(h.by, s.path)

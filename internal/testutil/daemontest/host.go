@@ -108,7 +108,8 @@ func (i inspector) Reach(ctx context.Context, ip netip.Addr, every time.Duration
 			continue
 		}
 		gap := time.Since(last) - every
-		if seen.Answers++; seen.Answers == 1 {
+		seen.Answers++
+		if seen.Answers == 1 {
 			seen.First = gap
 		}
 		seen.Gaps, last = append(seen.Gaps, gap), time.Now()

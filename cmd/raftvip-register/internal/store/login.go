@@ -71,7 +71,8 @@ func (l *login) readPins() error {
 		return fmt.Errorf("read the known host keys: %w", err)
 	}
 	// The server must present a key of a type that is pinned, whichever it prefers.
-	if l.config.HostKeyAlgorithms = pinned.HostKeyAlgorithms(l.address); len(l.config.HostKeyAlgorithms) == 0 {
+	l.config.HostKeyAlgorithms = pinned.HostKeyAlgorithms(l.address)
+	if len(l.config.HostKeyAlgorithms) == 0 {
 		host, port, _ := net.SplitHostPort(l.address)
 		return l.advise(errUnknownHost, l.ownPins, "add it in a root shell, and compare it with the server's: ssh-keyscan -p %s %s >>%s",
 			port, host, cmp.Or(l.local.KnownHosts, register.DefaultKnownHosts))

@@ -127,7 +127,8 @@ func (r *report) fill(page string) (_ string, err error) {
 			write = r.renewedHeadline(old).write
 		}
 		var b strings.Builder
-		if write(&b); b.Len() == 0 {
+		write(&b)
+		if b.Len() == 0 {
 			b.WriteString("Not measured in this run.\n\n")
 		}
 		return parts[1] + "\n" + b.String() + parts[3]

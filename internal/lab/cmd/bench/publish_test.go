@@ -82,7 +82,8 @@ func TestShortRunRenewsOnlyItsRows(t *testing.T) {
 	r.Restart = restartResults{{Product: servedPair, Event: restartedWith(5000), Open: 5000, Gaps: []time.Duration{3 * ms}, Slowest: []time.Duration{8 * ms}}}
 	r.Flags = strings.Fields("-sections restart -older bin/older/raftvip -n 10 -out=bin/bench")
 	got, err := r.fill(page)
-	if got = strings.Join(strings.Fields(got), " "); err != nil || strings.Contains(got, "old") {
+	got = strings.Join(strings.Fields(got), " ")
+	if err != nil || strings.Contains(got, "old") {
 		t.Fatalf("fill = %s, %v; want no old figure", got, err)
 	}
 	for _, want := range []string{

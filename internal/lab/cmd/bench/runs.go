@@ -23,7 +23,7 @@ func (r *report) renewedRuns(old string) *grid {
 	}
 	t.add(r.runRow(strings.Join(slices.DeleteFunc(slices.Clone(publishedAlone), func(s string) bool { return !r.renews(s) }), ", "))...)
 	rows := parseTable(old).rows
-	for _, row := range rows[min(1, len(rows)):] { // without the heading
+	for _, row := range rows[min(1, len(rows)):] { // the first row is the heading
 		if kept := slices.DeleteFunc(strings.Split(row[0], ", "), r.renews); len(kept) > 0 {
 			row[0] = strings.Join(kept, ", ")
 			t.add(row...)

@@ -50,8 +50,8 @@ type Surveyor struct {
 
 	mu       wait.Mutex
 	forgetAt time.Time
-	cards    map[int][]int         // by interface
-	servers  map[string]netip.Addr // by host name or directory
+	cards    map[int][]int         // the key is an interface's index
+	servers  map[string]netip.Addr // the key is a host name or a directory
 }
 
 // Survey reads the routes, and judges them. What it cannot read gives no finding.

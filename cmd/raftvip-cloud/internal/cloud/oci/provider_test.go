@@ -46,7 +46,7 @@ func TestMeetsTheProviderContract(t *testing.T) {
 func TestPreflightCannotMove(t *testing.T) {
 	f := cloudfake.NewOCI("10.0.0.50")
 	at := cloudtest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Header.Del("If-Match") // as a server would that ignores a malformed version
+		r.Header.Del("If-Match") // this server ignores a malformed version
 		f.ServeHTTP(w, r)
 	}))
 	t.Setenv("OCI_SDK_AUTH_CLIENT_REGION_URL", at)

@@ -34,7 +34,7 @@ type Provider struct {
 
 	network atomic.Pointer[gophercloud.ServiceClient] // nil: not logged in yet
 	self    atomic.Pointer[string]                    // the ID of this machine; nil: not asked yet
-	moving  cloud.ChangeLock                          // to change pairs
+	moving  cloud.ChangeLock                          // a change of the allowed address pairs holds this lock
 	states  cloud.Memory[state]
 }
 
@@ -114,7 +114,7 @@ func (p *Provider) Ensure(ctx context.Context, all []message.Address) (changed b
 	if err != nil {
 		return false, err
 	}
-	missing := make(map[string][]message.Address) // by the ID of the port that is to accept them
+	missing := make(map[string][]message.Address) // the key is the ID of the port that must accept the addresses
 	for _, w := range s.wanted {
 		if here, _ := s.here(w); here && (w.floating == nil || !cloud.Blind(ctx)) {
 			cloud.Unconfirmed(ctx) // nodes never remove a pair, so Observe can confirm a remembered one
