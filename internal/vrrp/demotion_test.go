@@ -118,7 +118,7 @@ func TestWeightedChecksOf(t *testing.T) {
 		"a failing file":   {check.InstanceReport{Name: "V", Degraded: true, Terms: []check.Term{{Kind: check.KindFile, Name: "role", Weight: 1}}}, weightedChecks{failing: true}},
 		"another instance": {check.InstanceReport{Name: "W", Degraded: true}, weightedChecks{}},
 	} {
-		if got := weightedChecksOf(file, check.Report{Instances: []check.InstanceReport{tt.report}}, "V"); got != tt.want {
+		if got := weightedChecksOf(file, check.Report{Instances: []check.InstanceReport{tt.report}}, "V", 0); got != tt.want {
 			t.Errorf("%s: weightedChecksOf = %+v, want %+v", name, got, tt.want)
 		}
 	}

@@ -287,7 +287,8 @@ func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config
 	if !mayDemote(c, file) {
 		services = Services{}
 	}
-	p.demotion = p.demotion.step(h.now(), p.demotionInputs(services, weightedChecksOf(c, report, in.Name), settings.machine))
+	weighted := weightedChecksOf(c, report, in.Name, p.peerPriority())
+	p.demotion = p.demotion.step(h.now(), p.demotionInputs(services, weighted, settings.machine))
 	own := effective(report, file)
 	priority := p.demotion.priority(own)
 	p.lowered, p.mayStartServices = priority < own, services.HasMasterHook

@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"slices"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/check"
@@ -15,9 +16,10 @@ type weightedChecks struct {
 	notice time.Duration
 }
 
-func weightedChecksOf(c *config.Config, r check.Report, instance string) (w weightedChecks) {
+// weightedChecksOf takes the priority with which a peer was last master, or 0.
+func weightedChecksOf(c *config.Config, r check.Report, instance string, peer uint8) (w weightedChecks) {
 	for _, in := range r.Instances {
-		if in.Name != instance {
+		if in.Name != instance || weighTooLittle(in, peer) {
 			continue
 		}
 		w.failing = in.Degraded
@@ -28,6 +30,30 @@ func weightedChecksOf(c *config.Config, r check.Report, instance string) (w weig
 		}
 	}
 	return w
+}
+
+// weighTooLittle reports whether the peer would not preempt even if all trackers failed here. The weights count twice,
+// because the same trackers may have been failing on the peer when it was heard.
+func weighTooLittle(in check.InstanceReport, peer uint8) bool {
+	if peer <= lowestPriority { // that limit hides how far the priority was lowered
+		return false
+	}
+	weights := 0
+	for _, t := range in.Terms {
+		if t.Kind == check.KindFile && t.Weight != 0 { // the number in the file multiplies its weight
+			return false
+		}
+		weights += max(t.Weight, -t.Weight)
+	}
+	return int(peer)+weights <= in.Healthy()-weights
+}
+
+// peerPriority returns the best priority of the last master, or 0 if that was a member.
+func (p *virtualRouter) peerPriority() uint8 {
+	if slices.Contains(p.clusterPeers, p.peer.heard.Addr) {
+		return 0
+	}
+	return p.peer.best
 }
 
 func timeToNotice(c *config.Config, t check.Term) time.Duration {

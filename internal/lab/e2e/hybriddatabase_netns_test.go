@@ -105,6 +105,19 @@ func TestHybridGuideDeadServiceLosesBesideAnUnrelatedScript(t *testing.T) {
 	f.awaitPageFrom(lb2)
 }
 
+func TestHybridGuideDeadServiceLosesBesideASmallWeight(t *testing.T) {
+	f, lb1, lb2 := newHybridSite(t, "track_script {\nweb\n}\n")
+	const script = "vrrp_script web {\nscript \"/usr/bin/systemctl is-active haproxy\"\nweight -20\n}\n"
+	must(t, lb1.WriteFile(ownFile, script+f.run(lb1, "cat "+ownFile), 0o640))
+	f.run(lb1, "raftvip init --service haproxy --now")
+	f.awaitPageFrom(lb1)
+	f.run(lb1, "systemctl stop haproxy")
+	f.awaitPageFrom(lb2)
+	f.keepsServing(lb2)
+	f.run(lb1, "systemctl start haproxy")
+	f.awaitPageFrom(lb1)
+}
+
 func roleHooks(other string) string {
 	return `notify_master "` + redisCLI + ` replicaof no one"` + "\n" + `notify_backup "` + redisCLI + " replicaof " + other + ` 6379"` + "\n"
 }
