@@ -50,3 +50,20 @@ func TestVirtualMACKeepsItsSettings(t *testing.T) {
 		says(t, n, expectation{findings: []doctor.Finding{{Check: doctor.CheckSysctl, Node: n.Name, Interface: link, Result: doctor.OK, Seen: "rp_filter is 0"}}})
 	}
 }
+
+// A distribution's file makes the filter strict, and the operator's file then turns it off for clients behind another route.
+func TestVirtualMACLeavesTheFilterOfTheLastFile(t *testing.T) {
+	c := newCluster(t, setup{nodes: 1})
+	n := c.Nodes[0]
+	instance := Instance{Name: "A", VRID: 100, Priority: 100, VRRP: "off", VIPs: []netip.Addr{vip4}, More: []string{"use_vmac"}}
+	n.Config = get[string](t)(n.WriteFile("raftvip.conf", Confs(instance)))
+	must(t, c.Found(bounded(t, time.Minute)))
+	owner(t, c, n)
+
+	const bothFiles = `cd /proc/sys/net/ipv4/conf; echo 0 >eth0/rp_filter
+		echo 1 >all/rp_filter; sleep 0.02; echo 0 >all/rp_filter
+		sleep 1; cat eth0/rp_filter`
+	if got := strings.TrimSpace(exec1(t, n.Host, "sh", "-ec", bothFiles)); got != "0" {
+		t.Errorf("after all/rp_filter was 1 and then 0, eth0/rp_filter is %s, want 0", got)
+	}
+}

@@ -21,6 +21,9 @@ import (
 const (
 	firstLook   = 10 * time.Millisecond
 	longestLook = 10 * time.Second
+	// settledLook is the pause from which the value of "all" counts as final. A distribution's file may raise it just before
+	// the operator's file lowers it, and narrowReversePath would leave the first value on every interface.
+	settledLook = 320 * time.Millisecond
 )
 
 // keepSettings restores the settings of the interface until stop is called.
@@ -51,7 +54,7 @@ func keepSettings(link netlink.Link) (stop func(), err error) {
 				pause = min(2*pause, longestLook)
 			}
 			// Open has written the same settings, so only the removal of the interface is expected here. doctor reads the result.
-			_ = restoreSettings(link)
+			_ = restoreSettings(link, pause >= settledLook)
 		}
 	})
 	return func() { cancel(); tasks.Wait() }, nil
@@ -81,13 +84,15 @@ func concerns(m syscall.NetlinkMessage, index int) bool {
 }
 
 // restoreSettings leaves another program's interface alone that has taken the name or the index.
-func restoreSettings(made netlink.Link) error {
+func restoreSettings(made netlink.Link, settled bool) error {
 	now, err := netlink.LinkByIndex(made.Attrs().Index)
 	if err != nil || !Ours(now) {
 		return err
 	}
-	if err := narrowReversePath(); err != nil {
-		return err
+	if settled {
+		if err := narrowReversePath(); err != nil {
+			return err
+		}
 	}
 	return applyOwnSettings(now.Attrs().Name)
 }
