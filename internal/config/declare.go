@@ -65,6 +65,21 @@ func (k keyword) shownIf(shown bool) keyword {
 // hidden leaves out of config show a keyword whose effect another line shows.
 func (k keyword) hidden() keyword { return k.shownIf(false) }
 
+// tolerant turns the errors of a value into warnings. An earlier release ignored the keyword, so a file in use may have any value.
+func (k keyword) tolerant() keyword {
+	read := k.read
+	k.read = func(l *loader, n *syntax.Node) {
+		before := len(l.diags)
+		read(l, n)
+		for i := before; i < len(l.diags); i++ {
+			if d := &l.diags[i]; d.Severity == SeverityError {
+				d.Severity, d.Message = SeverityWarning, d.Message+"; the line has no effect"
+			}
+		}
+	}
+	return k
+}
+
 // alias returns another name of the keyword.
 func (k keyword) alias(name string) keyword { k.name = name; return k.hidden() }
 

@@ -140,10 +140,16 @@ func (l *loader) fileToOpen(n *syntax.Node, argv []string) []string {
 		l.errorf(n.Pos, "%s <%s: must be the absolute path of a file to open", n.Keyword(), shorten(path))
 		return nil
 	}
-	if strings.HasPrefix(path, "/dev/tcp/") || strings.HasPrefix(path, "/dev/udp/") {
-		return []string{"/bin/sh", "-c", "<" + path} // bash opens a connection for such a path, and keepalived calls system(3)
+	if inShell := []string{"/bin/sh", "-c", "<" + path}; isPortCheck(inShell) {
+		return inShell // bash opens a connection for such a path, and keepalived calls system(3)
 	}
 	return []string{"<" + path}
+}
+
+// isPortCheck reports whether a command is what fileToOpen makes of "</dev/tcp/HOST/PORT".
+func isPortCheck(argv []string) bool {
+	inShell := len(argv) == 3 && argv[0] == "/bin/sh" && argv[1] == "-c"
+	return inShell && (strings.HasPrefix(argv[2], "</dev/tcp/") || strings.HasPrefix(argv[2], "</dev/udp/"))
 }
 
 // userAndGroup declares USER [GROUP].

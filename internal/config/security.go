@@ -34,6 +34,9 @@ func (l *loader) checkScript(s *Script) {
 			l.absentf(pos, func() []string { return l.needing(s.Name) }, format, args...)
 		},
 	}
+	if isPortCheck(s.Argv) { // an earlier release needed neither a shell nor a user for it, so a file in use may lack them
+		c.refuse = func(format string, args ...any) { l.warnf(pos, format+", and the check fails until then", args...) }
+	}
 	l.checkCommand(c)
 	l.adviseCommand(c)
 }

@@ -165,3 +165,26 @@ func TestNamesThatTheClusterRefusesAreErrors(t *testing.T) {
 		}
 	}
 }
+
+// TestFilesOfTheLastReleaseStillLoad has lines that did nothing in 0.9.0. Their new meaning must not refuse the file.
+func TestFilesOfTheLastReleaseStillLoad(t *testing.T) {
+	const portCheck = `"</dev/tcp/127.0.0.1/80"` + "\nweight 2"
+	noShell, noUser := machine(), withShell("bash")
+	noShell.Lstat = func(string) (script.FileStat, error) { return script.FileStat{}, fs.ErrNotExist }
+	noUser.LookupUser = func(string) (uint32, error) { return 0, fs.ErrNotExist }
+	for name, tt := range map[string]struct {
+		file    string
+		machine config.Options
+		warning string
+	}{
+		"a delay with a unit":       {instanceWith("vrrp_delay_after_boot 30s", "vrrp hybrid"), machine(), "the line has no effect"},
+		"a long delay":              {instanceWith("vrrp_delay_after_boot 5000", "vrrp only"), machine(), "the line has no effect"},
+		"no delay":                  {instanceWith("vrrp_delay_after_boot", "vrrp hybrid"), machine(), "the line has no effect"},
+		"a port check without sh":   {checkedBy(portCheck), noShell, "the check fails until then"},
+		"a port check with no user": {"global_defs {\nenable_script_security\n}\n" + checkedBy(portCheck), noUser, "the check fails until then"},
+	} {
+		if cfg, diags := config.LoadBytes("x", []byte(tt.file), tt.machine); cfg == nil || !strings.Contains(list(diags), tt.warning) {
+			t.Errorf("%s: LoadBytes reports %q; want no error, and a warning with %q", name, list(diags), tt.warning)
+		}
+	}
+}
