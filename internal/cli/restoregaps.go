@@ -53,10 +53,14 @@ func (r restoration) warnOfGaps(c *config.Config) {
 
 var (
 	conditionalLine = regexp.MustCompile(`(?m)^\s*@`)
+	firstWord       = regexp.MustCompile(`^[^\s;&|<>]*`)
 	// wrapperOperand matches the time of timeout, the value of nice, and a variable of env.
 	wrapperOperand = regexp.MustCompile(`^(?:[0-9.]+[smh]?|\w+=.*)$`)
 	interpreter    = regexp.MustCompile(`^(?:(?:ba|da|k|z)?sh|python[0-9.]*|perl|ruby|php|sudo|env|timeout|nice|ionice|runuser|su)$`)
 )
+
+// shellExpands are the characters with which a word is not the name of a file as it stands.
+const shellExpands = "*?[{$`'\"\\"
 
 func hasConditionalLines(f backup.File) bool { return conditionalLine.Match(f.Content) }
 
@@ -95,11 +99,11 @@ func scriptOf(argv []string) string {
 		return ""
 	}
 	for i, arg := range argv[1:] {
-		word, _, _ := strings.Cut(arg, " ") // "sh -c" has a whole command in one argument
+		word := firstWord.FindString(arg) // "sh -c" has a whole command in one argument
 		isOptionOrItsValue := strings.HasPrefix(arg, "-") || argv[i] == "-u" || wrapperOperand.MatchString(arg)
 		switch {
 		case isOptionOrItsValue, interpreter.MatchString(filepath.Base(word)):
-		case filepath.IsAbs(word):
+		case filepath.IsAbs(word) && !strings.ContainsAny(word, shellExpands):
 			return word
 		default: // the further words belong to another program
 			return ""
