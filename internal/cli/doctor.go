@@ -180,7 +180,7 @@ func printReport(w io.Writer, r doctor.Report, asJSON, all bool) error {
 	for i, text := range advice {
 		fmt.Fprintf(w, "[%d] %s\n", i+1, text)
 	}
-	printManualNote(w, advice...)
+	display.PrintManualNote(w, advice...)
 	if len(advice) > 0 {
 		fmt.Fprintln(w)
 	}

@@ -75,8 +75,8 @@ func printError(w io.Writer, journal bool, err error) {
 	if hint != "" {
 		say(priorityInfo, "hint: "+display.Text(display.LocalizeTimes(hint)))
 	}
-	if citesManual(err.Error(), hint) {
-		say(priorityInfo, manualNote)
+	if display.CitesManual(err.Error(), hint) {
+		say(priorityInfo, display.ManualNote)
 	}
 }
 

@@ -42,9 +42,12 @@ func warnOfLayout(talk io.Writer, id store.Identity, c *config.Config, got clust
 		}
 		got.Warnings = []cluster.JoinWarning{w}
 	}
+	var said []string
 	for _, w := range got.Warnings {
 		fmt.Fprintf(talk, "warning: %s\nhint: %s\n", display.Line(w.Text), display.Line(w.Hint))
+		said = append(said, w.Text, w.Hint)
 	}
+	display.PrintManualNote(talk, said...)
 }
 
 func otherLANWarning(id store.Identity, others []state.NodeRecord, lans []advertise.OtherLAN) (w cluster.JoinWarning, found bool) {

@@ -5,8 +5,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 )
 
@@ -19,6 +22,17 @@ func TestHintOfAJoinOnAnotherLAN(t *testing.T) {
 		w, _ := otherLANWarning(store.Identity{Name: "lb2", Chosen: "192.168.56.12:7400"}, founder, []advertise.OtherLAN{{Own: netip.MustParseAddr(own)}})
 		if !strings.Contains(w.Hint, want) || !strings.Contains(w.Hint, `change "listen" too`) {
 			t.Errorf("with the address %s: %+v", own, w)
+		}
+	}
+}
+
+func TestWarningsOfJoinSayWhereTheManualIs(t *testing.T) {
+	for hint, want := range map[string]int{"move the witness (docs/cards.md)": 1, "move the witness": 0} {
+		var said strings.Builder
+		w := cluster.JoinWarning{Text: "one cable carries all votes", Hint: hint}
+		warnOfLayout(&said, store.Identity{Chosen: "127.0.0.1:7355"}, config.Default("lb2"), cluster.JoinAnswer{Warnings: []cluster.JoinWarning{w, w}})
+		if got := strings.Count(said.String(), display.ManualNote); got != want {
+			t.Errorf("warnOfLayout with the hint %q prints the note %d times, want %d:\n%s", hint, got, want, &said)
 		}
 	}
 }

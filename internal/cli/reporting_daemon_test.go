@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
@@ -50,6 +51,17 @@ func TestTimeOfADrainOutlastsRestartsAndEndsWithIt(t *testing.T) {
 			_, metrics := n1.Get("/metrics")
 			o.must(containsAll(metrics, "raftvip_maintenance 0"))
 		}
+	})
+}
+
+func TestStatusOfOneGroupShowsTheTimeOfADrainInTheLocalZone(t *testing.T) {
+	operate(t, func(o operator) {
+		n1, n2 := o.startTrackingPair()
+		o.run(n2, "drain")
+		time.Sleep(10 * time.Second)
+		since := runJSON[api.Status](o, n1, "status").Health.Maintenance.Nodes[0].Since
+		o.run(n1, "status -g default --check --allow-maintenance", "drained since "+display.Time(since))
+		o.run(n1, "status -g default --check --allow-maintenance --json", "drained since "+display.UTC(since))
 	})
 }
 

@@ -78,15 +78,20 @@ Without --check, the first exit code that applies is returned:
 func askStatus(cmd *cobra.Command, g *globals, group string) (st api.Status, err error) {
 	err = ask(cmd, g, api.PathStatus, struct{}{}, &st)
 	if err == nil {
-		err = judge(&st, group)
+		err = judge(&st, group, g.json)
 	}
 	return st, err
 }
 
 // judge completes the status of an older daemon, and limits it to a group if one is named.
-func judge(st *api.Status, group string) error {
+// Either step can write a new verdict, whose times people read in their own zone.
+func judge(st *api.Status, group string, asJSON bool) error {
 	verdict.Complete(st, time.Now())
-	return keepGroup(st, group)
+	err := keepGroup(st, group)
+	if !asJSON {
+		display.Each(st, display.LocalizeTimes)
+	}
+	return err
 }
 
 // keepGroup leaves one group of a status, by its name; "" all.

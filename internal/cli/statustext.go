@@ -57,7 +57,7 @@ func printProblems(w io.Writer, st api.Status, verbose bool) {
 			fixes = append(fixes, p.Fix)
 		}
 	}
-	printManualNote(w, st.Warnings...)
+	display.PrintManualNote(w, st.Warnings...)
 }
 
 // printSummary writes the nodes, and of the details only what is unusual.

@@ -69,10 +69,7 @@ func (w watcher) status(ctx context.Context) (st api.Status, err error) {
 	if err := w.client.Call(ctx, api.PathStatus, struct{}{}, &st); err != nil {
 		return st, err
 	}
-	if !w.json {
-		display.Each(&st, display.LocalizeTimes)
-	}
-	err = judge(&st, w.group)
+	err = judge(&st, w.group, w.json)
 	return st, err
 }
 

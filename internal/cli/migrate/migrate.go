@@ -56,6 +56,8 @@ type Migration struct {
 	withOwn, separate bool
 	// complete is true when this run has seen that no keepalived remains.
 	complete bool
+	// placedManual is true when this run has said where the cited pages are.
+	placedManual bool
 }
 
 // Complete reports whether Run has ended the migration of the site.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
@@ -42,6 +43,10 @@ func (m *Migration) tell(all ...notice) {
 		fmt.Fprintln(m.Progress, "warning:", n.loss)
 		if n.fix != "" {
 			fmt.Fprintln(m.Progress, "hint:", n.fix)
+		}
+		if !m.placedManual && display.CitesManual(n.loss, n.fix) {
+			fmt.Fprintln(m.Progress, display.ManualNote)
+			m.placedManual = true
 		}
 	}
 }

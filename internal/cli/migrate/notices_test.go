@@ -77,6 +77,9 @@ func TestDryRunNamesSNMPAndTheNeedOfAMajority(t *testing.T) {
 		onBackup(t, name, strings.Replace(instance, "lo\n", "lo\nunicast_peer {\n"+c.peers+"\n}\n", 1), func(t *testing.T, h *fakeHost) {
 			h.addresses, h.alter = []netip.Addr{netip.MustParseAddr("192.0.2.2")}, func(p *keepalived.Process) { p.SNMP = c.snmp }
 			testutil.Must(t, h.run(Options{DryRun: true, KeepVRRP: c.keepVRRP}))
+			if said := h.talk.String(); strings.Contains(said, "/usr/share/doc/raftvip") != c.snmp {
+				t.Errorf("the dry run says:\n%s\nwant the place of the manual only after a notice that cites a page", said)
+			}
 			if said := h.talk.String(); strings.Contains(said, "no SNMP agent") != c.snmp || strings.Contains(said, "two daemons at once") != c.majority {
 				t.Errorf("migrate says:\n%s", said)
 			}
