@@ -75,6 +75,30 @@ func TestInterruptedWatchLeavesAPrimaryWithRaftvip(t *testing.T) {
 	})
 }
 
+func TestInterruptedSwapLeavesAPrimaryWithOneDaemon(t *testing.T) {
+	for _, killed := range []string{"disable", "daemon-reload", "enable"} {
+		onBackup(t, killed, instance, func(t *testing.T, h *fakeHost) {
+			h.serves, h.peerPreempts = true, false
+			ctx, interrupt := context.WithCancel(t.Context())
+			defer interrupt()
+			const barred = "+0"
+			m := h.migration(Options{Peer: "192.0.2.3", Token: printedToken() + barred})
+			m.Systemctl = func(ctx context.Context, args ...string) (string, error) {
+				if args[0] == killed {
+					interrupt()
+				}
+				if err := ctx.Err(); err != nil {
+					return "", err
+				}
+				return h.systemctl(ctx, args...)
+			}
+			if err := m.Run(ctx); !errors.Is(err, errInterrupted) || h.old.active == h.own.active {
+				t.Errorf("Run returned %v after the steps %q, want an interruption, and either keepalived or raftvip running", err, h.steps)
+			}
+		})
+	}
+}
+
 func TestProxyARPIsNoTakeover(t *testing.T) {
 	onBackup(t, "a backup that does not preempt", instance, func(t *testing.T, h *fakeHost) {
 		h.serves, h.peerPreempts = true, false

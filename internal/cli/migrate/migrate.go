@@ -401,7 +401,12 @@ func (m *Migration) servedElsewhere(ctx context.Context) (bool, error) {
 // enter starts raftvip as a further node, and returns when the cluster serves every address.
 func (m *Migration) enter(ctx context.Context, swaps bool) (complete bool, err error) {
 	if swaps {
-		if err := m.swap(ctx); err != nil {
+		err := m.swap(ctx)
+		leavesNoDaemon := err != nil && ctx.Err() != nil && m.retired()
+		if leavesNoDaemon { // this machine may be the only one that can serve an address
+			err = m.swap(context.WithoutCancel(ctx))
+		}
+		if err != nil {
 			return false, err
 		}
 	}
