@@ -54,7 +54,9 @@ type demotionInputs struct {
 type demotion struct {
 	active bool
 	// staysBackup means that the demotion outlasts the failure, because the hooks may have given the peer newer data.
-	staysBackup        bool
+	staysBackup bool
+	// outweighed means that a weighted check has cost the addresses, and that the service has not settled since.
+	outweighed         bool
 	wasMaster, wasDown bool
 	downSince          time.Duration
 	// startsBy is the time by which the hooks should have begun to start the service.
@@ -80,6 +82,8 @@ func (d demotion) step(now time.Duration, in demotionInputs) demotion {
 	d = d.noteStart(now, in)
 	lostToPeer := d.active && d.wasMaster || d.staysBackup
 	d.staysBackup = lostToPeer && in.HasMasterHook && !in.master && !in.memberIsMaster
+	lostByWeight := d.wasMaster && in.Down && in.weighted.failing || d.outweighed
+	d.outweighed = lostByWeight && !in.master && (in.Down || in.New)
 	d.active = d.staysBackup || d.serviceCounts(now, in)
 	d.wasMaster, d.wasDown = in.master, in.Down
 	return d.notePeer(in)
@@ -114,7 +118,7 @@ func (d demotion) serviceCounts(now time.Duration, in demotionInputs) bool {
 			wait = remedyWithin
 		}
 		return in.Down && !d.starting && now >= max(d.startsBy, d.downSince+max(wait, in.weighted.notice))
-	case d.active: // otherwise a crash loop would move the addresses back and forth
+	case d.active, d.outweighed: // otherwise a crash loop would move the addresses back and forth, and a replica would get no time to copy
 		return in.Down || in.New
 	}
 	return in.Down && !in.HasMasterHook // a service that notify_master starts is always down on a backup

@@ -33,6 +33,8 @@ func TestDemotion(t *testing.T) {
 		{"a weighted check notices", false, 2 * time.Second, 3 * time.Second, "MMMMMMM", "uddwwwn", "......."},
 		{"a weighted check tests something else", false, 2 * time.Second, 3 * time.Second, "MMMMMMp", "udddddd", "....111"},
 		{"a weighted check notices late", false, 0, 0, "MMMMpp", "udddww", "...1.."},
+		{"a new service waits after a weighted check has moved the addresses", true, 0, 3 * time.Second, "MMMppppp", "uwwwwnnu", ".....11."},
+		{"it does not wait if the node has kept them", true, 0, 3 * time.Second, "MMMMM", "uwwnn", "....."},
 
 		{"a hook starts the service", true, 0, 0, "ppMMMMMMMMMM", "dddhhhhhhddn", "............"},
 		{"a hook starts nothing", true, 0, 0, "pMMMMMMppp", "dddddddhdd", "......1111"},

@@ -144,6 +144,23 @@ func TestHybridGuidePromotedPeerKeepsItsWrites(t *testing.T) {
 	must(t, r.client.findLostKeys())
 }
 
+// A weighted script moves the address. The node's Redis returns as a replica, and gets its copy after Redis's default of 5 s.
+func TestHybridGuideReturningReplicaHasTimeToCopy(t *testing.T) {
+	r := newHybridRedis(t, tracksRole+roleHooks("192.0.2.12"), tracksRole+roleHooks("192.0.2.11"))
+	for _, m := range r.machines {
+		must(t, m.WriteFile("/root/is-primary", "#!/bin/sh\n"+redisCLI+" ping\n", 0o755))
+	}
+	r.start("--service redis-server")
+	r.run(r.peer, redisCLI+" config set repl-diskless-sync-delay 5")
+	r.run(r.node, "echo replicaof 192.0.2.12 6379 >>/etc/redis/redis.conf && systemctl stop redis-server")
+	r.waitOwner(documentedVIP, r.peer)
+	r.writeDuring(func() { time.Sleep(2 * time.Second) })
+	r.run(r.node, "systemctl start redis-server")
+	r.waitOwner(documentedVIP, r.node)
+	r.eventually("a write", r.client.request)
+	must(t, r.client.findLostKeys())
+}
+
 // The node's hook starts a Redis that listens only 12 s after its unit is up. The peer's Redis has died.
 func TestHybridGuideWaitsForASlowApplication(t *testing.T) {
 	const (
