@@ -36,8 +36,8 @@ func ownership(j *judge) {
 				k = vrrpOwnerUnknown
 			}
 			j.Add(k, "", "only %s can serve %s: %s", j.otherMaster(g.Addresses[0].Instance), named(g.Addresses), why).Groups = group
-		case j.keepalivedMayServe(unserved):
-			j.Add(vrrpNoOwner, "", "only keepalived can serve %s, and this node cannot hear whether it does: %s", named(unserved), why).Groups = group
+		case j.peerMayServeUnheard(unserved):
+			j.Add(vrrpNoOwner, "", "only a VRRP peer can serve %s, and this node cannot hear whether it does: %s", named(unserved), why).Groups = group
 		case g.Unknown && j.noneEligible(g):
 			j.Add(noneEligible, "", "no node serves %s: no node is eligible", named(unserved)).Groups = group
 		case g.Unknown:

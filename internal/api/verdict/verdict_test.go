@@ -243,7 +243,8 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"vrrp-fault", 0, "degraded: web is in fault on lb1", func(s status) { s.VRRP = []api.VirtualRouter{{Instance: "web", Mode: "hybrid", State: "fault"}} }},
 		{"check-fails vrrp-only", 0, "degraded: script chk fails on the VRRP master lb1", plain(api.VirtualRouter{State: "master", Up: true, Check: failed}, "present")},
 		{"vrrp-peer-no-owner", 5, "degraded: only the VRRP router 192.0.2.2 can serve 192.0.2.10: WHY", all(nobody, peerServes)},
-		{"vrrp-peer-no-owner vrrp-fault one-voter", 5, "degraded: only keepalived can serve 192.0.2.10", all(migrating(api.VirtualRouter{State: "fault", Deaf: true}), nobody)},
+		{"vrrp-peer-no-owner vrrp-fault one-voter", 5, "degraded: only a VRRP peer can serve 192.0.2.10", all(migrating(api.VirtualRouter{State: "fault", Deaf: true}), nobody)},
+		{"vrrp-peer-no-owner vrrp-fault one-voter", 5, "degraded: only a VRRP peer can serve 192.0.2.10", all(alone(api.VirtualRouter{State: "fault", Deaf: true}), nobody)},
 		{"vrrp-peer-owner-unknown", 6, "degraded: only the VRRP router", all(unknown, peerServes)},
 		{"not-removed", 7, "degraded: lb2: WHY", trouble("lb2", api.TroubleStray, netip.Addr{})},
 		{"duplicate-node-ip", 7, "degraded: SEEN", func(s status) {

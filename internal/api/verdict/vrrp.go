@@ -84,12 +84,12 @@ func (j *judge) backupUnknown(routers []api.VirtualRouter) {
 	}
 }
 
-// keepalivedMayServe reports whether the other machine of a half-done migration may serve all addresses unheard.
-func (j *judge) keepalivedMayServe(all []api.Address) bool {
+// peerMayServeUnheard reports whether the only voter cannot hear the VRRP peers of any of these addresses.
+func (j *judge) peerMayServeUnheard(all []api.Address) bool {
 	wouldHear := func(a api.Address) bool {
 		return !slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Instance == a.Instance && v.Deaf })
 	}
-	return j.Cluster.Voters == 1 && j.Config.Migrating && !slices.ContainsFunc(all, wouldHear)
+	return j.Cluster.Voters == 1 && !slices.ContainsFunc(all, wouldHear)
 }
 
 // hybridRouters returns this node's hybrid instances, and reports whether they have all addresses of the cluster.
