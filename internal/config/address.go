@@ -174,7 +174,7 @@ func (l *loader) vip(pos Pos, block, s string) (netip.Prefix, bool) {
 	case addr.Zone() != "": // a prefix cannot have a zone
 		return bad("zone not allowed, use dev")
 	case addr.IsUnspecified():
-		l.errorf(pos, "%s: %s: not an address that a client can use; remove the line", block, shorten(s))
+		l.errorf(pos, "%s: %s: not an address that a client can use; remove the line, and if it has dev, name that interface in track_interface", block, shorten(s))
 		return netip.Prefix{}, false
 	}
 	// Report problems with the address itself before checking its length.

@@ -106,10 +106,12 @@ func TestMessagesAreTrueForAnInstanceThatSpeaksVRRP(t *testing.T) {
 		{"", "vrrp only\nold_unicast_checksum", "note: old_unicast_checksum", "only by VRRP"},
 		{"", "vrrp only\nunicast_peer { 10.0.0.9 }\nold_unicast_checksum", "note: old_unicast_checksum", "warning"},
 		{"", unicast3 + "old_unicast_checksum", "write version 2 on all routers", "only by VRRP"},
+		{"", unicast3 + "old_unicast_checksum", "stop the backups first", "only by VRRP"},
 		{"", unicast3 + "old_unicast_checksum never", "note: old_unicast_checksum", "warning"},
 		{"", "old_unicast_checksum", "used only by VRRP", "warning"},
 		{"vrrp_delay_after_boot 60", "vrrp only", "", "no effect"},
 		{"", "virtual_ipaddress_excluded {\n0.0.0.0 dev eth1\n}", "remove the line", "must be"},
+		{"", "virtual_ipaddress {\n0.0.0.0 dev eth1\n}", "name that interface in track_interface", "must be"},
 		{"", "vrrp only\nauth_hmac {\nkey 1 file:${_ENV CREDENTIALS_DIRECTORY}/vrrp_key\nactive_key 1\n}", "LoadCredential=", "open /vrrp_key"},
 	} {
 		if got := diagnose(instanceWith(tt.global, tt.instance)); !strings.Contains(got, tt.want) || strings.Contains(got, tt.never) {

@@ -202,7 +202,7 @@ func (l *loader) adviseOldChecksum(in *instanceBlock, r *VRRP) {
 	for _, line := range l.cfg.Ignored {
 		if line.Block == "vrrp_instance "+in.Name && line.Keyword == "old_unicast_checksum" && !slices.Contains(line.Args, "never") {
 			l.warnf(line.Pos, "old_unicast_checksum: not supported; raftvip and a peer with that checksum ignore each other, and both become master: "+
-				"write version 2 on all routers")
+				"write version 2 on all routers; different versions also ignore each other, so stop the backups first, and start them after the master has reloaded")
 		}
 	}
 }
