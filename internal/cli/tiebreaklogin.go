@@ -80,7 +80,9 @@ func (s sshSetup) verify(in api.TiebreakLoginRequest) error {
 const sftpOnly = `restrict,command="internal-sftp"`
 
 func (s sshSetup) ecdsaAdvice() string {
-	return fmt.Sprintf("a server in FIPS mode accepts no Ed25519 key; create an ECDSA key on both nodes:\n\n"+
+	return fmt.Sprintf("a server in FIPS mode accepts no Ed25519 key; the file below replaces the key for any ssh register that the pair uses now, "+
+		"so in that case create the key under another name, add it to both servers, and only then rename it\n"+
+		"create an ECDSA key on both nodes:\n\n"+
 		"    ssh-keygen -t ecdsa -N '' -f %[1]s\n\n"+
 		"add the line of each %[1]s.pub to the authorized_keys of %[2]s, after the options %[3]s, and repeat this command; key in the register block can name another file",
 		register.DefaultKey, s.at.User, sftpOnly)

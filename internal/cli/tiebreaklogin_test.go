@@ -17,3 +17,12 @@ func TestPeersTextDoesNotReachTheServersShell(t *testing.T) {
 		t.Errorf("a key of another size gives %q", line)
 	}
 }
+
+// The new file displaces the keys with which a node logs in to its present register.
+func TestECDSAAdviceProtectsThePresentRegisterBeforeItsCommand(t *testing.T) {
+	const want = "add it to both servers, and only then rename it"
+	advice := sshSetup{}.ecdsaAdvice()
+	if before, _, _ := strings.Cut(advice, "ssh-keygen"); !strings.Contains(before, want) {
+		t.Errorf("ecdsaAdvice() = %q, want %q before the command", advice, want)
+	}
+}
