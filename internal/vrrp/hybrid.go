@@ -41,6 +41,7 @@ type Hybrid struct {
 	newSpeaker func(name string, s speakerSettings, addrs []netip.Addr, priority uint8, sink vrrpnet.Sink) (speaker, error)
 	isVirtual  func(netip.Addr) bool
 	wake       func()
+	changed    func()
 	now        func() time.Duration
 	began      time.Duration
 	tasks      tasks
@@ -79,6 +80,8 @@ type HybridConfig struct {
 	IsVirtual func(netip.Addr) bool
 	// Wake wakes the owner's loop.
 	Wake func()
+	// Changed is called when VRRP has added or removed addresses. The owner's view does not show that.
+	Changed func()
 }
 
 // NewHybrid returns a Hybrid. It starts nothing before Run.
@@ -94,7 +97,7 @@ func NewHybrid(c HybridConfig) *Hybrid {
 			s.net.IsVirtual = c.IsVirtual
 			return vrrpnet.NewRouter(s.config(addrs, priority, sink, c.Log.With("instance", name)))
 		},
-		isVirtual: c.IsVirtual, wake: c.Wake, now: boottime.Now, began: boottime.Now(), routers: make(map[string]*virtualRouter),
+		isVirtual: c.IsVirtual, wake: c.Wake, changed: c.Changed, now: boottime.Now, began: boottime.Now(), routers: make(map[string]*virtualRouter),
 	}
 }
 
@@ -306,10 +309,12 @@ func (h *Hybrid) configure(p *virtualRouter, in state.Instance, c *config.Config
 	}
 	p.speaker, p.sink, p.settings, p.addrs, p.priority, p.succeeds = r, sink, settings, addrs, priority, succeeds
 	p.clusterPeers, p.claims, p.began = nil, 0, h.now()
+	holding := p.slot.Holding
 	p.stop = h.tasks.start(func(ctx context.Context) error {
 		var ends sync.WaitGroup
 		defer ends.Wait()
 		ends.Go(func() { forward(ctx, r.Changed, h.wake) })
+		ends.Go(func() { forward(ctx, holding.Changed, h.changed) })
 		return r.Run(ctx)
 	})
 }

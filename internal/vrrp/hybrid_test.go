@@ -99,7 +99,7 @@ func newRig(t *testing.T) *rig {
 	r.Hybrid = &Hybrid{
 		log: slog.New(slog.DiscardHandler), holdings: holdings, routers: map[string]*virtualRouter{},
 		config: func() *config.Config { return r.conf }, report: func() check.Report { return r.reports },
-		members: func() map[string][]Member { return r.known }, wake: func() {},
+		members: func() map[string][]Member { return r.known }, wake: func() {}, changed: func() {},
 		now: func() time.Duration { return r.clock }, services: func() Services { return r.tracked },
 		newSlot: func() (*gates.Slot, error) {
 			if r.full != nil {

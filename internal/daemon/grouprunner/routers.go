@@ -26,7 +26,7 @@ func (s *Set) newHybrid(t *Runner, name string, slow bool) *vrrp.Hybrid {
 			return gate, t.holding.Beside(gate), nil
 		},
 		Free: s.kernel.FreeGate,
-		Slow: slow, IsVirtual: s.IsVirtual, Wake: t.sink.Notify,
+		Slow: slow, IsVirtual: s.IsVirtual, Wake: t.sink.Notify, Changed: s.Snapshots.Notify,
 	})
 }
 

@@ -273,6 +273,34 @@ func TestHybridInstancesAreIndependent(t *testing.T) {
 	must(t, c.WaitHeldBy(bounded(t, 10*time.Second), next, plain))
 }
 
+// The log's lines and the hooks have one source. Without a hook, no timer covers for a missed change.
+func TestHybridReportsEachChangeOfMaster(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
+	c := newCluster(t, setup{nodes: 1, rivals: 1})
+	k, n := rivals(t, c)[0], c.Nodes[0]
+	configureAll(t, c, hybridV(150))
+	must(t, c.Found(bounded(t, 60*time.Second)))
+	entered := func(state string, since int) {
+		t.Helper()
+		line := "(V) Entering " + state + " STATE"
+		netlab.MustWait(t, 10*time.Second, line, func() error {
+			if logged := n.Daemon().Output()[since:]; !strings.Contains(logged, line) {
+				return errors.New(logged)
+			}
+			return nil
+		})
+	}
+	entered("MASTER", 0)
+	for range 3 {
+		since := len(n.Daemon().Output())
+		k.start(t, hybridV(200))
+		entered("BACKUP", since)
+		since = len(n.Daemon().Output())
+		k.stop(t)
+		entered("MASTER", since)
+	}
+}
+
 // TestHybridNodeWithoutTheInstanceCannotOwn: a node whose file does not have the instance cannot own
 // it: it would not speak.
 func TestHybridNodeWithoutTheInstanceCannotOwn(t *testing.T) {
