@@ -264,7 +264,7 @@ func (n *notes) priority(f Facts) {
 	case f.Nice < 0:
 		n.add(CheckPrivileges, "", OK, "", "%s; it runs with the nice value %d", refused, f.Nice)
 	default:
-		n.add(CheckPrivileges, "", Warn, "write RAFTVIP_NICE=-10 into /etc/default/raftvip, and restart raftvip on one node at a time; a container also needs SYS_NICE",
+		n.add(CheckPrivileges, "", Warn, "write RAFTVIP_NICE=-10 into /etc/default/raftvip, and restart raftvip on one node at a time; that also needs CAP_SYS_NICE, which a container may lack",
 			"%s: busy programs can delay the heartbeats", refused)
 	}
 }
