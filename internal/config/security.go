@@ -34,7 +34,8 @@ func (l *loader) checkScript(s *Script) {
 			l.absentf(pos, func() []string { return l.needing(s.Name) }, format, args...)
 		},
 	}
-	if isPortCheck(s.Argv) { // an earlier release needed neither a shell nor a user for it, so a file in use may lack them
+	// An earlier release needed neither a shell nor a user for such a check, so a file in use may lack them.
+	if isPortCheck(s.Argv) && len(l.needing(s.Name)) == 0 {
 		c.refuse = func(format string, args ...any) { l.warnf(pos, format+", and the check fails until then", args...) }
 	}
 	l.checkCommand(c)

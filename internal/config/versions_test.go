@@ -190,3 +190,18 @@ func TestFilesOfTheLastReleaseStillLoad(t *testing.T) {
 		}
 	}
 }
+
+// A reload must learn that the instance will be in fault, so that the last eligible node can refuse the file.
+func TestPortCheckThatAnInstanceNeedsIsAbsentWithoutAUser(t *testing.T) {
+	noUser := withShell("bash")
+	noUser.MayCome = true
+	noUser.LookupUser = func(string) (uint32, error) { return 0, fs.ErrNotExist }
+	file := "global_defs {\nenable_script_security\n}\n" + checkedBy(`"</dev/tcp/127.0.0.1/80"`)
+	cfg, diags := config.LoadBytes("x", []byte(file), noUser)
+	if cfg == nil {
+		t.Fatalf("LoadBytes reports %q, want no error", list(diags))
+	}
+	if len(cfg.Absent) != 1 || len(cfg.Absent[0].Instances) != 1 {
+		t.Errorf("LoadBytes finds %v absent, want the check with its instance", cfg.Absent)
+	}
+}
