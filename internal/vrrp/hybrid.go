@@ -172,7 +172,7 @@ func (h *Hybrid) Follow(s *state.State, owning bool) {
 	for _, in := range s.Instances {
 		p := h.routers[in.Name]
 		if in.VRRP != "" && p == nil {
-			p = &virtualRouter{name: in.Name}
+			p = &virtualRouter{name: in.Name, tenure: tenure{held: owning}} // an owner that begins to speak stays master for its hooks
 			h.routers[in.Name] = p
 		}
 		if p == nil {

@@ -280,25 +280,45 @@ func TestHybridReportsEachChangeOfMaster(t *testing.T) {
 	k, n := rivals(t, c)[0], c.Nodes[0]
 	configureAll(t, c, hybridV(150))
 	must(t, c.Found(bounded(t, 60*time.Second)))
-	entered := func(state string, since int) {
-		t.Helper()
-		line := "(V) Entering " + state + " STATE"
-		netlab.MustWait(t, 10*time.Second, line, func() error {
-			if logged := n.Daemon().Output()[since:]; !strings.Contains(logged, line) {
-				return errors.New(logged)
-			}
-			return nil
-		})
-	}
-	entered("MASTER", 0)
+	awaitState(t, n, "MASTER", 0)
 	for range 3 {
 		since := len(n.Daemon().Output())
 		k.start(t, hybridV(200))
-		entered("BACKUP", since)
+		awaitState(t, n, "BACKUP", since)
 		since = len(n.Daemon().Output())
 		k.stop(t)
-		entered("MASTER", since)
+		awaitState(t, n, "MASTER", since)
 	}
+}
+
+// notify_backup would demote a database on the node that keeps the address.
+func TestHybridBeginsOnTheOwnerWithoutAHook(t *testing.T) {
+	netlab.Require(t, netlab.Interop)
+	c := newCluster(t, setup{nodes: 1})
+	n, silent := c.Nodes[0], hybridV(150)
+	silent.VRRP = ""
+	configureAll(t, c, silent)
+	must(t, c.Found(bounded(t, 60*time.Second)))
+	awaitState(t, n, "MASTER", 0)
+	since := len(n.Daemon().Output())
+	configureAll(t, c, hybridV(150))
+	run(t, n, "reload")
+	waitRouter(t, n, "V", "master", func(v api.VirtualRouter) bool { return v.Up && v.Sent > 1 })
+	if logged := n.Daemon().Output()[since:]; strings.Contains(logged, "(V) Entering") {
+		t.Errorf("a reload that adds vrrp hybrid changed the state of the owner, want no change:\n%s", logged)
+	}
+}
+
+// awaitState waits until instance V enters a state, after the first bytes of a node's log.
+func awaitState(t *testing.T, n *Node, state string, since int) {
+	t.Helper()
+	line := "(V) Entering " + state + " STATE"
+	netlab.MustWait(t, 10*time.Second, line, func() error {
+		if logged := n.Daemon().Output()[since:]; !strings.Contains(logged, line) {
+			return errors.New(logged)
+		}
+		return nil
+	})
 }
 
 // TestHybridNodeWithoutTheInstanceCannotOwn: a node whose file does not have the instance cannot own
