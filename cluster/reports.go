@@ -118,7 +118,22 @@ func (n *Node) SetHint(hint json.RawMessage) {
 }
 
 // Reports returns the newest report of every node, as received from the leader or from that node.
-func (n *Node) Reports() []SeenReport { return n.reports.withPushes(n.reports.all()) }
+func (n *Node) Reports() []SeenReport {
+	return n.reports.withOwnHint(n.reports.withPushes(n.reports.all()))
+}
+
+// withOwnHint gives this node's report its newest hint. The table gets that hint only with the next
+// report, which can wait for a call to a dead leader.
+func (t *reportTable) withOwnHint(reports []SeenReport) []SeenReport {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i, r := range reports {
+		if r.NodeID == t.own.NodeID {
+			reports[i].Hint = t.own.Hint
+		}
+	}
+	return reports
+}
 
 func (n *Node) wake() {
 	select {

@@ -129,6 +129,25 @@ func TestHistoryCountsFromTheLastPollThatSawTheService(t *testing.T) {
 	})
 }
 
+// A stand-in's reports wait for its dead peer. Its status and history must not wait with them.
+func TestStandInShowsItsServiceAtOnce(t *testing.T) {
+	operate(t, func(o operator) {
+		n1, n2 := o.startTrackingPair()
+		time.Sleep(20 * time.Second)
+		n1.PowerOff()
+		o.AwaitOwner(dt.VIP, n2)
+		for range 5 {
+			for _, want := range []api.HealthState{api.Outage, api.Degraded} {
+				n2.Units.Set("haproxy", want == api.Degraded)
+				time.Sleep(300 * time.Millisecond)
+				if got := n2.Status().Health; got.State != want {
+					t.Fatalf("300 ms after the service has changed, status says %q, want %s", got, want)
+				}
+			}
+		}
+	})
+}
+
 func TestPlannedHandOverLogsTheLossOfOwnership(t *testing.T) {
 	operate(t, func(o operator) {
 		n1, n2 := o.startTrackingPair()
