@@ -240,7 +240,9 @@ func (a account) understatedGaps(node string) (all []untruth) {
 			continue
 		}
 		if stated := total(a.figuresWithin(near, a.history[node])); stated < gap.length()/2 {
-			u := untruth{gap, fmt.Sprintf("an understated gap: no service %v, but the history of %s accounts for %v", gap, node, stated), a.blindSpotFor(gap, gap.length()/2-stated)}
+			text := fmt.Sprintf("an understated gap: no service %v, but the history of %s accounts for %v; the client's requests were up to %v apart",
+				gap, node, stated, a.longestPause(gap))
+			u := untruth{gap, text, a.blindSpotFor(gap, gap.length()/2-stated)}
 			if slices.ContainsFunc(a.history[node], func(m api.Move) bool { return a.isUnwitnessed(m, near) }) {
 				u.excuse = unwitnessed
 			}
@@ -248,6 +250,16 @@ func (a account) understatedGaps(node string) (all []untruth) {
 		}
 	}
 	return all
+}
+
+// longestPause returns the longest time between two requests of a period. It shows whether the test itself has stalled.
+func (a account) longestPause(p period) (longest time.Duration) {
+	for i := 1; i < len(a.requests); i++ {
+		if before, next := a.requests[i-1].at, a.requests[i].at; p.has(before) && p.has(next) {
+			longest = max(longest, next-before)
+		}
+	}
+	return longest
 }
 
 // noDaemon is the verdict of a node whose daemon does not answer, as "status --check" has it.
@@ -399,6 +411,7 @@ func TestJudgeOfStatusAndHistory(t *testing.T) {
 		{"two moves with one entry", ".2.2", "hhhh", move(2, api.Move{}), "missed move", 0},
 		{"a true gap", ".xxxx2", "hhhhhh", move(5, api.Move{Gap: 3}), "<nil>", 0},
 		{"a small gap", ".xxxx2", "hhhhhh", move(5, api.Move{Gap: 0.003}), "understated", 0},
+		{"the finding shows the client's pace", ".xxxx2", "hhhhhh", move(5, api.Move{Gap: 0.003}), "up to 1s apart", 0},
 		{"a blind spot only touches a gap", ".xxxx2", "hHhhhh", move(5, api.Move{}), "understated", 0},
 		{"a slow check", ".xxxx2", "hhhhhh", move(5, api.Move{Failing: 3}), "<nil>", 0},
 		{"slow hooks", ".xxxx2", "hhhhhh", move(1, api.Move{Hooks: 3}), "<nil>", 0},
