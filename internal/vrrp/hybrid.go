@@ -447,7 +447,7 @@ func (h *Hybrid) Decide(own, successor bool, out []string) {
 		if in.fault == "" && slices.Contains(out, p.name) {
 			in.fault = "the instance has a fault on this node, which owns the other instances"
 		}
-		continuing := p.speaker != nil && p.succeeds && own && in.fault == ""
+		continuing := p.speaker != nil && p.succeeds && decideHybrid(in).entitled
 		if p.speaker != nil {
 			h.instruct(p, decideHybrid(in))
 			in.master, in.other = h.observe(p)

@@ -136,6 +136,17 @@ func (r *rig) file(t *testing.T, lines string) {
 	r.conf = &config.Config{Instances: []*config.Instance{instanceFrom(t, lines)}}
 }
 
+// syncGroup gives the file and the cluster the instances A and B in one vrrp_sync_group.
+func (r *rig) syncGroup(t *testing.T) {
+	t.Helper()
+	instance := "vrrp_instance %s {\nvrrp hybrid\ninterface eth0\nvirtual_router_id %d\nvirtual_ipaddress { 10.0.0.%d }\n}\n"
+	c, diags := config.LoadBytes("f", []byte(fmt.Sprintf(instance+instance, "A", 1, 1, "B", 2, 2)+"vrrp_sync_group G { group { A B } }\n"), config.Options{HostName: "h"})
+	if c == nil {
+		t.Fatal(diags)
+	}
+	r.conf, r.state.Instances = c, placement.InstancesOf(c)
+}
+
 // turn is what the owner's loop does.
 func (r *rig) turn(own, successor, owning bool) {
 	r.Follow(r.state, owning)
@@ -318,12 +329,7 @@ func TestNewOwnerContinuesAsVRRPMaster(t *testing.T) {
 // TestHybridSyncGroupIsMasterInAllInstancesOrNone: a group is VRRP master in all its instances or in none.
 func TestHybridSyncGroupIsMasterInAllInstancesOrNone(t *testing.T) {
 	r := newRig(t)
-	instance := "vrrp_instance %s {\nvrrp hybrid\ninterface eth0\nvirtual_router_id %d\nvirtual_ipaddress { 10.0.0.%d }\n}\n"
-	c, diags := config.LoadBytes("f", []byte(fmt.Sprintf(instance+instance, "A", 1, 1, "B", 2, 2)+"vrrp_sync_group G { group { A B } }\n"), config.Options{HostName: "h"})
-	if c == nil {
-		t.Fatal(diags)
-	}
-	r.conf, r.state.Instances = c, placement.InstancesOf(c)
+	r.syncGroup(t)
 	r.turn(true, false, false)
 	a, b := r.speakers[0], r.speakers[1]
 	a.st.Willing, b.st.Willing = true, false // another router is a better master of B
