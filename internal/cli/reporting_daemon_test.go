@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -143,6 +144,28 @@ func TestStandInShowsItsServiceAtOnce(t *testing.T) {
 				if got := n2.Status().Health; got.State != want {
 					t.Fatalf("300 ms after the service has changed, status says %q, want %s", got, want)
 				}
+			}
+		}
+	})
+}
+
+func TestStandInRecordsTheWholeOutageOfItsService(t *testing.T) {
+	operate(t, func(o operator) {
+		n1, n2 := o.startTrackingPair()
+		time.Sleep(20 * time.Second)
+		n1.PowerOff()
+		o.AwaitOwner(dt.VIP, n2)
+		const down = 3 * time.Second
+		for range 5 {
+			time.Sleep(20*time.Second + 300*time.Millisecond) // each outage begins at another time between two reports
+			n2.Units.Set("haproxy", false)
+			time.Sleep(down)
+			n2.Units.Set("haproxy", true)
+			time.Sleep(5 * time.Second)
+			history := runJSON[[]api.Move](o, n2, "history")
+			last := history[len(history)-1]
+			if stated := last.Gap + last.Failing; math.Abs(stated-down.Seconds()) > 0.5 {
+				t.Errorf("the service was down for %v, and history states %.3f s: %+v", down, stated, last)
 			}
 		}
 	})

@@ -70,7 +70,9 @@ func (l *Log) Record(ctx context.Context, from Source, log *slog.Logger) {
 		changed, reports := r.Changed(), r.Reports()
 		var again <-chan time.Time
 		r.observe(reports)
+		polling := len(r.failing) > 0
 		for _, t := range r.Groups() {
+			polling = polling || t.StandIn // a stand-in signals its own report only after a call to its dead peer
 			r.explainMove(ctx, t, reports)
 			measuring, hybrid := r.followTakeover(t, reports), r.followVRRP(ctx, t)
 			r.recordDelays(ctx, t)
@@ -79,7 +81,7 @@ func (l *Log) Record(ctx context.Context, from Source, log *slog.Logger) {
 				again = time.After(time.Second)
 			}
 		}
-		if wait.Sleep(ctx, outagePoll) == nil && len(r.failing) == 0 {
+		if wait.Sleep(ctx, outagePoll) == nil && !polling {
 			select {
 			case <-changed:
 			case <-again:
