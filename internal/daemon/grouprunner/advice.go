@@ -54,6 +54,7 @@ func (a *advice) services() []api.Service { return a.Services.Ranking(a.members.
 // ownReport is this node's health report, with one part for each group.
 type ownReport struct {
 	abridged atomic.Bool // the other nodes have got less than hint
+	decoder  health.Reader
 
 	publishing sync.Mutex
 	sent       *health.NodeReport // as last encoded, for a cluster of members nodes
@@ -107,16 +108,35 @@ func (t *ownReport) last() health.NodeReport {
 
 // Seen returns the members' newest health reports, by node ID.
 func (s *Set) Seen() map[string]health.Seen {
-	all, self := s.decoder.Read(reported(s.Node.Reports())), s.Node.Self().NodeID
-	if own, ok := all[self]; ok && s.own.abridged.Load() {
-		own.NodeReport = s.own.last()
+	reports := reported(s.Node.Reports())
+	all := s.others(reports)
+	i := slices.IndexFunc(reports, s.isOwn)
+	if i < 0 {
+		return all
+	}
+	for self, own := range s.own.decoder.Read(reports[i : i+1]) {
+		if s.own.abridged.Load() {
+			own.NodeReport = s.own.last()
+		}
 		all[self] = own
 	}
 	return all
 }
 
-// here returns the parts of those reports that concern this group.
-func (a *advice) here() map[string]health.Seen { return health.In(a.id, a.Seen()) }
+// others decodes the other members' reports, by node ID.
+func (s *Set) others(reports []health.Report) map[string]health.Seen {
+	return s.decoder.Read(slices.DeleteFunc(slices.Clone(reports), s.isOwn))
+}
+
+func (s *Set) isOwn(r health.Report) bool { return r.NodeID == s.Node.Self().NodeID }
+
+// here returns the parts of the reports that concern this group. It does not decode this node's own report,
+// because each group of a takeover changes that report.
+func (a *advice) here() map[string]health.Seen {
+	all := health.In(a.id, a.others(reported(a.Node.Reports())))
+	all[a.Node.Self().NodeID] = a.ownIn(a.id)
+	return all
+}
 
 // Publish implements owner.Advice.
 func (a *advice) Publish(t owner.Report) {
@@ -164,7 +184,7 @@ func (a *advice) Candidates(s *state.State, connected func(nodeID string) bool, 
 func (a *advice) Owns(id string, term uint64) bool { return health.Owns(a.here())(id, term) }
 
 // Unguarded implements owner.Advice.
-func (a *advice) Unguarded(id string) bool { return a.Seen()[id].Guard == string(guard.Off) }
+func (a *advice) Unguarded(id string) bool { return a.here()[id].Guard == string(guard.Off) }
 
 // AddressFaults returns this node's problems, as of its last health report.
 func (s *Set) AddressFaults() []api.Trouble { return s.own.last().AddressFaults(s.Node.Self().Name) }

@@ -59,10 +59,7 @@ func mayStartServices(file *config.Config, duties health.Duties) bool {
 // routers returns the other members' VRRP states in hybrid instances, by name.
 func (s *Set) routers() map[string][]vrrp.Member {
 	out := make(map[string][]vrrp.Member)
-	for id, h := range s.Seen() {
-		if id == s.Node.Self().NodeID {
-			continue
-		}
+	for _, h := range s.others(reported(s.Node.Reports())) {
 		for name, v := range h.VRRP {
 			out[name] = append(out[name], vrrp.Member{Source: v.Source, Master: v.Master, Age: h.Age})
 		}

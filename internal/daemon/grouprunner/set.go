@@ -73,8 +73,8 @@ type Set struct {
 	log     *slog.Logger
 	kernel  *dataplane.Kernel
 	file    File
-	slots   owner.Slots // of hand-overs
-	decoder health.Reader
+	slots   owner.Slots   // of hand-overs
+	decoder health.Reader // of the other members' reports
 	own     ownReport
 	reports groupReports
 	ranked  rankedReports
