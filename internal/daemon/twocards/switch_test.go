@@ -1,9 +1,13 @@
 package twocards
 
 import (
+	"fmt"
 	"net/netip"
 	"testing"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/policy/cause"
+	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
 // A switch that restarts takes the carrier from all cards on its LAN. Under systemd-networkd, their addresses go too.
@@ -42,4 +46,32 @@ func trySwitchRestart(t *testing.T, s *site, c cell) (served bool) {
 	}
 	isNeeded := c.card == front || c.card == c.backends
 	return isNeeded || lost < time.Second
+}
+
+// The owner's entry for its release can be lost, because the switch also carries the way to its peer.
+func TestHistoryHasTheWholeRestartOfTheClientsSwitch(t *testing.T) {
+	for _, advertised := range bothCards {
+		for _, how := range []failure{cable, lateCarrier} {
+			t.Run(fmt.Sprint(advertised, ",", how), func(t *testing.T) {
+				run(t, layout{third: defaultPair, via: front, advertised: advertised, backends: back}, func(t *testing.T, s *site) {
+					s.tellOtherAddresses(back)
+					before := len(s.standby.Node().State().Moves)
+					repairOwner, repairStandby := s.fail(s.owner, front, how), s.fail(s.standby, front, how)
+					time.Sleep(switchBoots)
+					repairStandby()
+					s.AwaitOwner(dt.VIP, s.standby)
+					repairOwner()
+					time.Sleep(10 * time.Second)
+					moves := s.standby.Node().State().Moves[before:]
+					var stated time.Duration
+					for _, m := range moves {
+						stated += m.Gap + cause.Parse(m.Reason).Delays[cause.Failing]
+					}
+					if (stated - switchBoots).Abs() > 2*time.Second {
+						t.Errorf("the switch was off for %v, and history states %v: %+v", switchBoots, stated, moves)
+					}
+				})
+			})
+		}
+	}
 }
