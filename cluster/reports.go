@@ -147,8 +147,12 @@ func (n *Node) keepReporting(ctx context.Context) {
 	ticks := wait.NewTicker(reportInterval)
 	defer ticks.Stop()
 	var pause time.Duration
+	from := n.Advertise()
 	for {
 		changed := n.Changed()
+		if now := n.Advertise(); now != from {
+			from, pause = now, 0 // the calls from the old address say nothing about the new one
+		}
 		known, _ := n.group.Leader() // read first, so that a leader elected meanwhile gets a report at once
 		again := make(<-chan time.Time)
 		if pause = min(2*pause, reportInterval); n.reportWhile(ctx, known) {

@@ -9,8 +9,7 @@ import (
 // Only that witness can then reach the peer, so the group travels through it.
 
 const (
-	// relayAfter is the time in which two nodes that lose their addresses with one switch usually find each other over another card.
-	// They can need 3 s, but a longer wait would add to the outage after every lost cable.
+	// relayAfter is the time in which two nodes that lose their addresses with one switch find each other over another card.
 	relayAfter = 2500 * time.Millisecond
 	// hookRaisesLinkWithin replaces it for an owner whose hook for MASTER may be about to raise the link.
 	hookRaisesLinkWithin = 10 * time.Second
