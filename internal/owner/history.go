@@ -158,7 +158,9 @@ func (t takeover) summarize() summary {
 		a.reason = t.whyStandIn(a.from)
 		return a
 	case planned && releasedByOwner:
-		if !recordedNoOwner { // otherwise the addresses were silent long before the hand-over
+		// After an entry without an owner, the addresses were silent long before the hand-over.
+		reasonHasSilence := cause.Parse(t.release.Reason).Delays[cause.Failing] > 0
+		if !recordedNoOwner || reasonHasSilence {
 			a.gap = t.arrived - t.releasedAt
 			a.least = a.gap
 		}
@@ -207,6 +209,18 @@ func (t takeover) whyStandIn(from string) string {
 		return fmt.Sprintf("%s: %s took over without its peer", cause.StandIn.Text(), self)
 	}
 	return fmt.Sprintf("%s: %s stopped responding, so %s took over", cause.StandIn.Text(), from, self)
+}
+
+// unrecordedSilence returns how long ago a leader released the addresses, if the history still names it as their owner.
+// The fault that ends an ownership can also keep its entry from being committed.
+func unrecordedSilence(latest period, self, group string, it *iteration) time.Duration {
+	last, _ := it.cluster.LastMove(group)
+	ownedInThisTerm := latest.id == self && latest.term == it.standing.Term
+	nextOwnerCountsIt := last.To == "" || it.decision.Relayed
+	if !ownedInThisTerm || nextOwnerCountsIt {
+		return 0
+	}
+	return it.now - latest.last
 }
 
 // withFailing adds to a reason for how long its failure had lasted, if that is notable and fits.

@@ -93,6 +93,10 @@ func TestHistoryEntryExplainsAMove(t *testing.T) {
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "requested with raftvip transfer"}, up-60*time.Second
 		}), "", "owns again: the group had no owner since this node stopped owning it (lb1 is drained; no other node is eligible)",
 			3 * time.Second, 3 * time.Second},
+		{"the entry of the release was committed after the reason had counted the silence", with(members(moved(8, "", "lb2"), moved(8, "lb2", "")), func(in *takeover) {
+			in.before, in.heard = period{"id2", 8, up - 16*time.Second}, heard("id2", 8, ms)
+			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "fault of lb2: x; the failure had lasted up to 16s"}, up-6*ms
+		}), "", "fault of lb2: x; the failure had lasted up to 16s", 6 * ms, 6 * ms},
 		{"had owned, and another led in between: that is no regaining", with(members(moved(7, "", "lb1")), func(in *takeover) {
 			in.before, in.heard, in.stopped = period{"id1", 7, up - 5*time.Second}, heard("id2", 8, 330*ms), "x"
 		}), "lb1", "election: lb2, which led without owning, was silent for 330ms", 5 * time.Second, 5 * time.Second},
@@ -203,6 +207,29 @@ func TestPreviousOwnerIsFoundAmongPastLeaders(t *testing.T) {
 	} {
 		if got := heardOwner(tt.known, tt.s, "default", heard, nobody); got != tt.want {
 			t.Errorf("%s: got %+v, want %+v", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestLeaderStatesOnlyASilenceThatNobodyElseCounts(t *testing.T) {
+	const silent = 16 * time.Second
+	owned, released := members(moved(8, "", "lb1")), members(moved(8, "", "lb1"), moved(8, "lb1", ""))
+	for name, tt := range map[string]struct {
+		latest  period
+		history *state.State
+		relayed bool
+		want    time.Duration
+	}{
+		"the entry of its release is lost": {period{"id1", 8, time.Second}, owned, false, silent},
+		"that entry is committed":          {period{"id1", 8, time.Second}, released, false, 0},
+		"it owned in an earlier term":      {period{"id1", 7, time.Second}, owned, false, 0},
+		"another node owned":               {period{"id2", 8, time.Second}, owned, false, 0},
+		"it hands over through a witness":  {period{"id1", 8, time.Second}, owned, true, 0},
+	} {
+		it := iteration{cluster: tt.history}
+		it.now, it.standing.Term, it.decision.Relayed = time.Second+silent, 8, tt.relayed
+		if got := unrecordedSilence(tt.latest, "id1", "default", &it); got != tt.want {
+			t.Errorf("%s: unrecordedSilence = %v, want %v", name, got, tt.want)
 		}
 	}
 }

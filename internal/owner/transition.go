@@ -105,22 +105,11 @@ func (o *Owner) recordTakeover(term uint64) {
 func (o *Owner) failingFor(it *iteration) time.Duration {
 	switch {
 	case it.was != owning:
-		return o.unrecordedSilence(it)
+		return unrecordedSilence(o.periods.latest, o.cfg.Members.Self().NodeID, o.cfg.Name, it)
 	case it.decision.LastWorked.IsZero():
 		return 0
 	}
 	return min(time.Since(it.decision.LastWorked), it.now-o.periods.began)
-}
-
-// unrecordedSilence returns how long ago this leader released the addresses, if the history still names it as their owner.
-// The fault that ends an ownership can also keep its entry from being committed.
-func (o *Owner) unrecordedSilence(it *iteration) time.Duration {
-	own := o.periods.latest
-	ownedInThisTerm := own.id == o.cfg.Members.Self().NodeID && own.term == it.standing.Term
-	if last, _ := it.cluster.LastMove(o.cfg.Name); !ownedInThisTerm || last.To == "" {
-		return 0
-	}
-	return it.now - own.last
 }
 
 // lastUp returns when the last address came up, or now if none has since began. The loop learns of
