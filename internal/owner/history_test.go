@@ -93,9 +93,10 @@ func TestHistoryEntryExplainsAMove(t *testing.T) {
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "requested with raftvip transfer"}, up-60*time.Second
 		}), "", "owns again: the group had no owner since this node stopped owning it (lb1 is drained; no other node is eligible)",
 			3 * time.Second, 3 * time.Second},
-		{"the entry of the release was committed after the reason had counted the silence", with(members(moved(8, "", "lb2"), moved(8, "lb2", "")), func(in *takeover) {
+		{"the release's entry was committed during the hand-over", with(members(moved(8, "", "lb2"), moved(8, "lb2", "")), func(in *takeover) {
 			in.before, in.heard = period{"id2", 8, up - 16*time.Second}, heard("id2", 8, ms)
-			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "fault of lb2: x; the failure had lasted up to 16s"}, up-6*ms
+			in.release = group.Release{Term: 8, From: "id2", To: "id1", Reason: "fault of lb2: x; the failure had lasted up to 16s"}
+			in.releasedAt = up - 6*ms
 		}), "", "fault of lb2: x; the failure had lasted up to 16s", 6 * ms, 6 * ms},
 		{"had owned, and another led in between: that is no regaining", with(members(moved(7, "", "lb1")), func(in *takeover) {
 			in.before, in.heard, in.stopped = period{"id1", 7, up - 5*time.Second}, heard("id2", 8, 330*ms), "x"
