@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -51,7 +52,7 @@ func TestPublishFillsTheManual(t *testing.T) {
 			"kill -9 | not measured | not measured | both nodes answer |",
 			"## Limits",
 		},
-		"docs/performance.md": {"| all others | abc1234 |", "the run was interrupted", "loses power | 300 / 400 (n 2) |", "| no failover (n 2) |", "Not measured in this run."},
+		"docs/performance.md": {"| all | abc1234 |", "the run was interrupted", "loses power | 300 / 400 (n 2) |", "| no failover (n 2) |", "Not measured in this run."},
 	} {
 		text, err := os.ReadFile(filepath.Join(root, page))
 		if err != nil {
@@ -61,6 +62,19 @@ func TestPublishFillsTheManual(t *testing.T) {
 			if !strings.Contains(strings.Join(strings.Fields(string(text)), " "), want) {
 				t.Errorf("%s lacks %q", page, want)
 			}
+		}
+	}
+}
+
+func TestShortRunLeavesTheOtherSectionsToTheWholeRun(t *testing.T) {
+	r := report{Env: trial.Env{Commit: "abc1234"}, Reaction: oneCrash}
+	for _, whole := range []string{"all", "all others"} {
+		var got []string
+		for _, row := range r.renewedRuns("| Sections | Build |\n| --- | --- |\n| " + whole + " | 0123abc |").rows[1:] {
+			got = append(got, row[0]+": "+row[1])
+		}
+		if want := []string{"reaction: abc1234", "all others: 0123abc"}; !slices.Equal(got, want) {
+			t.Errorf("renewedRuns after a row %q = %q, want %q", whole, got, want)
 		}
 	}
 }

@@ -11,19 +11,25 @@ import (
 
 // This file writes the manual's table of runs, which says where each figure comes from.
 
-// otherSections stands for the sections of the last whole run that no later run has renewed.
-const otherSections = "all others"
+// The row of the last whole run says allSections, and otherSections once a later run has renewed some of them.
+const (
+	allSections   = "all"
+	otherSections = "all others"
+)
 
 // renewedRuns returns the table with this run. An older run loses the sections that this run renews, and its row with the last of them.
 func (r *report) renewedRuns(old string) *grid {
 	t := table("Sections", "Build", "Date", "Machine and programs", "Flags", "Took", "Load at the start", "Remarks")
 	if r.isManual() {
-		t.add(r.runRow(otherSections)...)
+		t.add(r.runRow(allSections)...)
 		return t
 	}
 	t.add(r.runRow(strings.Join(slices.DeleteFunc(slices.Clone(publishedAlone), func(s string) bool { return !r.renews(s) }), ", "))...)
 	rows := parseTable(old).rows
 	for _, row := range rows[min(1, len(rows)):] { // the first row is the heading
+		if row[0] == allSections {
+			row[0] = otherSections
+		}
 		if kept := slices.DeleteFunc(strings.Split(row[0], ", "), r.renews); len(kept) > 0 {
 			row[0] = strings.Join(kept, ", ")
 			t.add(row...)
