@@ -5,7 +5,7 @@ import "runtime/debug"
 
 // Version is in the source, so that every way to build has it. The Makefile reads it for the packages.
 // Between two releases it is the next number with "-dev". A release candidate has "-rc.N".
-const Version = "1.0.0-dev"
+const Version = "1.0.0-rc.1"
 
 // commit is set by the Makefile, which builds without Go's own record of the checkout.
 var commit string
