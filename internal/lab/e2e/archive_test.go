@@ -7,9 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/sys/buildinfo"
 )
 
 const sourceRoot = "../../.."
@@ -33,10 +36,23 @@ func mustRun(t *testing.T, cmd *exec.Cmd) string {
 }
 
 func TestSourceArchiveHasAVersionAndADate(t *testing.T) {
-	cmd := exec.Command("make", "--no-print-directory", "-C", sourceArchive(t), "--eval", "show: ; @echo $(PACKAGE_VERSION) $(SOURCE_DATE_EPOCH)", "show")
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH")} // an outer make exports both
-	if out := mustRun(t, cmd); !regexp.MustCompile(`^\d+\.\d+\.\d+(~dev\.\d{14})? \d+\n$`).MatchString(out) {
-		t.Errorf("the version and the date are %q", out)
+	dir, date := sourceArchive(t), time.Date(2026, time.March, 4, 5, 6, 7, 0, time.UTC)
+	must(t, os.Chtimes(filepath.Join(dir, "go.mod"), date, date))
+	file := filepath.Join(dir, "internal/sys/buildinfo/buildinfo.go")
+	source := string(get[[]byte](t)(os.ReadFile(file)))
+
+	// Every form is tried, so that a release is not the first to show its own.
+	for _, tt := range []struct{ release, want string }{
+		{"1.2.0-dev", "1.2.0~dev.20260304050607"},
+		{"1.2.0-rc.1", "1.2.0~rc.1"},
+		{"1.2.0", "1.2.0"},
+	} {
+		must(t, os.WriteFile(file, []byte(strings.ReplaceAll(source, strconv.Quote(buildinfo.Version), strconv.Quote(tt.release))), 0o600))
+		cmd := exec.Command("make", "--no-print-directory", "-C", dir, "--eval", "show: ; @echo $(PACKAGE_VERSION) $(SOURCE_DATE_EPOCH)", "show")
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH")} // an outer make exports both
+		if got, want := mustRun(t, cmd), fmt.Sprintln(tt.want, date.Unix()); got != want {
+			t.Errorf("the version and the date of %s are %q, want %q", tt.release, got, want)
+		}
 	}
 }
 
