@@ -214,6 +214,6 @@ func (t *simTracker) step(h *simHost) Services {
 	}
 	return Services{
 		Down: t.down, New: !t.down && h.now-t.since < newFor, MayBeStarting: !t.down || h.onlyCheck || t.starting,
-		HasMasterHook: h.hook != noHook, HooksBusy: h.hookEnds > h.now,
+		UnitStarting: t.down && !h.onlyCheck && t.starting, HasMasterHook: h.hook != noHook, HooksBusy: h.hookEnds > h.now,
 	}
 }

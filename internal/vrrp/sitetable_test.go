@@ -49,6 +49,24 @@ func play(t *testing.T, of site, e event, launch func(*simHost) simDaemon) outco
 	return o
 }
 
+// acceptedLoss returns how much longer than between two keepaliveds an outage may be. docs/hybrid.md has a row for each loser.
+func acceptedLoss(s site, e event) time.Duration {
+	const oneAdvert, oneMove, newFor, twoRequests = time.Second, 4 * time.Second, 10 * time.Second, 2 * time.Second
+	peerIsReplica := s.script.tests == testsRole && s.hook != hookPromotes
+	restartsLong := e.name == "long" || e.name == "long+off" || e.name == "series"
+	unprotected := s.script.notice() > slowestNotice || s.script.weight == smallWeight && s.heard
+	missesSeries := e.name == "series" && s.script.interval*time.Duration(s.script.fall) > 4*time.Second
+	switch {
+	case peerIsReplica && (restartsLong && unprotected || missesSeries):
+		return eventLasts
+	case peerIsReplica && s.hook == noHook && strings.HasSuffix(e.name, "boot"): // the service must run for a time first
+		return newFor + twoRequests
+	case s.script.tests == testsOther && e.name == "long+off": // the late hand-over is followed by a second move
+		return oneMove
+	}
+	return oneAdvert
+}
+
 func tableHead() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Written by: go test ./internal/vrrp -run TestHybridSites -update\n"+
@@ -75,6 +93,9 @@ func TestHybridSites(t *testing.T) {
 		for _, e := range allEvents {
 			ours, theirs := play(t, s, e, startRaftvip), play(t, s, e, startKeepalived)
 			row += fmt.Sprintf(" %9s", fmt.Sprint(ours, "/", theirs))
+			if extra := ours.outage - theirs.outage; extra > acceptedLoss(s, e) {
+				t.Errorf("%v %s: the outage is %v longer than between two keepaliveds", s, e.name, extra)
+			}
 		}
 		table += row + "\n"
 		if !*update && !strings.Contains(string(golden), "\n"+row+"\n") {

@@ -1,0 +1,33 @@
+package vrrp
+
+import (
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil"
+)
+
+// The master's application is down for a third, or for two thirds, of each period.
+func TestFlappingServiceLosesToThePeer(t *testing.T) {
+	const bound = 50 * time.Second
+	other := weightedScript{testsOther, 5 * time.Second, 3, largeWeight}
+	for _, of := range []site{{script: weightedScript{tests: noScript}, hook: noHook}, {script: other, hook: noHook}, {script: other, hook: hookMails}} {
+		for _, period := range []time.Duration{3 * simTick, 9 * simTick, 1500 * time.Millisecond, 3 * time.Second, 6 * time.Second, 12 * time.Second, 21 * time.Second} {
+			for _, down := range []time.Duration{period / 3, period * 2 / 3} {
+				if settles := period-down >= 10*time.Second; settles { // these are single failures, which the table of sites has
+					continue
+				}
+				of.noPreempt = preempts
+				s, err := newSimSite(of, false, startRaftvip)
+				testutil.Must(t, err)
+				restarts(int(4*bound/period), down, period+simTick)(s.node)
+				s.run(bound)
+				s.outage = 0
+				s.run(2 * bound)
+				if !s.peer.answers || s.outage > 0 || s.moves != 1 {
+					t.Errorf("%v down for %v of %v: %d moves, and an outage of %v after the first %v; want one move, and none", of, down, period, s.moves, s.outage, bound)
+				}
+			}
+		}
+	}
+}
