@@ -46,7 +46,7 @@ func (p *virtualRouter) status(names map[netip.Addr]string) api.VirtualRouter {
 			v.Preempting = st.State == vrrpcompat.Backup && o.Priority < st.Priority && boottime.Now()-o.HeardAt < 2*o.Interval
 			v.MasterDown = time.Duration(p.settings.machine.DownTimerAdverts)*o.Interval + time.Duration(256-v.Priority)*o.Interval/256
 		}
-		v.Demoted, v.StaysBackup, v.HasMasterHook = p.demotion.active, p.staysBackup(), p.mayStartServices
+		v.Demoted, v.StaysBackup, v.HasMasterHook = p.demotion.active(), p.staysBackup(), p.mayStartServices
 		v.Period, v.Continuing = p.tenure.ended, p.tenure.held && !v.Up && p.succeeds
 	}
 	if p.fault != "" {
