@@ -159,6 +159,8 @@ type GroupNode struct {
 	Ports []Port `json:"ports,omitempty"`
 	// VRRPBackupOf names the hybrid instances in which it is not the master. A witness, which hears no VRRP, judges by it.
 	VRRPBackupOf []string `json:"-"`
+	// NoVRRPMasterOf names those of them in which it hears no master either.
+	NoVRRPMasterOf []string `json:"-"`
 }
 
 // Kinds of troubles.

@@ -66,6 +66,7 @@ func (f *followFlags) try(ctx context.Context, m service.Manager, file *config.C
 		warnings = append(warnings, u.Warnings(name, node)...)
 	}
 	warnings = append(warnings, settings.Conflicts(f.set, file, node)...)
+	warnings = append(warnings, settings.CheckWarnings(f.set, state.Settings{}, file, node)...)
 	if settings.KeepsTimeout(f.set, file) {
 		f.set.Timeout, f.settings.Timeout = nil, 0
 	}

@@ -67,6 +67,7 @@ func (srv *Server) tryHere(ctx context.Context, c state.SetCommand) (t trial, _ 
 	}
 	file := srv.File.Config()
 	t.Conflicts, t.KeepsTimeout = settings.Conflicts(c, file, srv.Node.Self().Name), settings.KeepsTimeout(c, file)
+	t.Conflicts = append(t.Conflicts, settings.CheckWarnings(c, srv.Node.Known().Settings, file, srv.Node.Self().Name)...)
 	t.Check, t.Require = service.TryURLs(ctx, srv.Services.Manager, asked)
 	now, next := settings.Node{Cluster: srv.Node.Known().Settings, File: file}, settings.Node{Cluster: asked, File: file}
 	t.Raised = srv.raisedIn(next)

@@ -222,6 +222,9 @@ func (srv *Server) groupNodes(t GroupView, ownPriority int, owner string, report
 			if !router.Master {
 				v.VRRPBackupOf = append(v.VRRPBackupOf, instance)
 			}
+			if router.NoMaster {
+				v.NoVRRPMasterOf = append(v.NoVRRPMasterOf, instance)
+			}
 		}
 		v.Eligible, v.Why = policy.Eligible(n)
 		out = append(out, v)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/vrrpcompat"
+	"github.com/raftvip/raftvip/vrrpcompat/vrrpnet"
 )
 
 func TestDelayAfterBootCountsFromTheBoot(t *testing.T) {
@@ -39,6 +40,55 @@ func TestDelayAfterBootCountsFromTheBoot(t *testing.T) {
 		only.iterate()
 		if got := only.states(); (got == "a backup") != tt.speaks {
 			t.Errorf("vrrp only, %+v: got %q", tt, got)
+		}
+	}
+}
+
+func TestStartupDelayEndsWithAnotherMembers(t *testing.T) {
+	for name, tt := range map[string]struct {
+		other  []Member
+		speaks bool
+	}{
+		"beside keepalived alone":         {nil, false},
+		"a member follows keepalived":     {[]Member{{}}, false},
+		"a member is in its own delay":    {[]Member{{NoMaster: true}}, false},
+		"a member was master":             {[]Member{{Master: true}}, true},
+		"a member would have been master": {[]Member{{NoMaster: true, Due: true}}, true},
+	} {
+		r := newRig(t)
+		r.conf.Instances[0].VRRP.StartupDelay, r.clock = 20*time.Second, 3*time.Second
+		r.state.Instances, r.known = placement.InstancesOf(r.conf), map[string][]Member{"V": tt.other}
+		r.turn(false, true, false)
+		r.last().become(vrrpcompat.Backup)
+		r.known = nil // the hand-over ends what the member has reported
+		r.turn(true, false, false)
+		if got := r.last().st.Entitled; got != tt.speaks {
+			t.Errorf("%s: may become master: got %v, want %v", name, got, tt.speaks)
+		}
+	}
+}
+
+func TestMemberReportsThatItHearsNoMaster(t *testing.T) {
+	const now = 10 * time.Second
+	heard := func(ago time.Duration) vrrpnet.Speaker {
+		return vrrpnet.Speaker{Interval: time.Second, HeardAt: now - ago}
+	}
+	for name, tt := range map[string]struct {
+		st          vrrpnet.Status
+		silentUntil time.Duration
+		want        Member
+	}{
+		"a master":           {vrrpnet.Status{State: vrrpcompat.Master, Willing: true}, 0, Member{Master: true}},
+		"without a socket":   {vrrpnet.Status{}, 0, Member{}},
+		"it follows a peer":  {vrrpnet.Status{State: vrrpcompat.Backup, Other: new(heard(0)), Willing: true}, 0, Member{}},
+		"it preempts a peer": {vrrpnet.Status{State: vrrpcompat.Backup, LastHeard: heard(time.Second)}, 0, Member{}},
+		"it still listens":   {vrrpnet.Status{State: vrrpcompat.Backup}, 0, Member{NoMaster: true}},
+		"in its delay":       {vrrpnet.Status{State: vrrpcompat.Backup, Willing: true}, 2 * now, Member{NoMaster: true}},
+		"after its delay":    {vrrpnet.Status{State: vrrpcompat.Backup, Willing: true, LastHeard: heard(4 * time.Second)}, now, Member{NoMaster: true, Due: true}},
+	} {
+		p := virtualRouter{silentUntil: tt.silentUntil}
+		if got := p.asMember(now, tt.st); got != tt.want {
+			t.Errorf("%s: asMember = %+v, want %+v", name, got, tt.want)
 		}
 	}
 }

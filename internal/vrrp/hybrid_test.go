@@ -312,7 +312,7 @@ func TestNewOwnerContinuesAsVRRPMaster(t *testing.T) {
 		r := newRig(t)
 		r.clock = time.Minute
 		r.state.Instances = placement.InstancesOf(r.conf)
-		r.known = map[string][]Member{"V": {{netip.MustParseAddr("10.0.0.8"), c.master, c.age}}}
+		r.known = map[string][]Member{"V": {{Source: netip.MustParseAddr("10.0.0.8"), Master: c.master, Age: c.age}}}
 		r.turn(false, true, false)
 		f := r.last()
 		f.become(vrrpcompat.Backup)

@@ -227,6 +227,8 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"owner-service-down vrrp-backup-unknown", 0, "outage", all(alone(api.VirtualRouter{Up: true, Priority: 99, Demoted: true, LastMaster: peer}), dead)},
 		{"migration-unfinished", 0, well, func(s status) { s.Config.Migrating = true }},
 		{"vrrp-stays-backup", 0, "healthy: the VRRP router 192.0.2.2 serves", alone(api.VirtualRouter{Master: peer, Entitled: true, StaysBackup: true})},
+		{"vrrp-peer-unselected", 0, "degraded: the VRRP router 192.0.2.2 serves 192.0.2.10, but script chk selects lb1",
+			all(alone(api.VirtualRouter{Master: peer}), func(s status) { term(s, 0).SelectsOwner = true })},
 		{"one-voter", 0, "degraded", alone(api.VirtualRouter{Up: true, Priority: 150})},
 		{"one-voter", 0, "degraded", all(alone(api.VirtualRouter{Master: peer}), addressWithoutVRRP)},
 		{"one-voter", 0, "degraded: lb1 serves 192.0.2.10, and the VRRP router 192.0.2.2 has resigned",

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/check"
 )
 
 // The rules in this file judge the instances that speak VRRP.
@@ -50,6 +51,43 @@ func routers(j *judge) {
 			}
 			if p.Age <= mismatchFresh.Seconds() {
 				j.Add(vrrpMismatch, here, "vrrp %s: %s %s", v.Instance, from, p.Text)
+			}
+		}
+	}
+}
+
+// masterless finds addresses whose owner is a VRRP backup that hears no master. judgeOnlyVoter says that of a single node.
+func masterless(j *judge) {
+	for _, g := range j.Groups {
+		owner := slices.IndexFunc(g.Nodes, func(n api.GroupNode) bool { return n.Name == g.Owner })
+		if owner < 0 || j.Cluster.Voters == 1 {
+			continue
+		}
+		unserved := slices.DeleteFunc(slices.Clone(g.Addresses), func(a api.Address) bool {
+			// This node's own router is more recent than the owner's report.
+			isServed := func(v api.VirtualRouter) bool { return v.Instance == a.Instance && (v.Up || v.Master != nil) }
+			return !slices.Contains(g.Nodes[owner].NoVRRPMasterOf, a.Instance) || slices.ContainsFunc(j.VRRP, isServed)
+		})
+		if len(unserved) > 0 {
+			p := j.Add(noVRRPMaster, g.Owner, "no VRRP master of %s is heard, and the owner %s is still a backup", named(unserved), g.Owner)
+			p.Groups, p.Fix = []string{g.Name}, "to see what it waits for, run on "+g.Owner+": raftvip status --verbose"
+		}
+	}
+}
+
+// rolesBesidePeers finds a node that has the role for addresses that a VRRP peer serves. That peer may be a replica.
+func rolesBesidePeers(j *judge) {
+	for _, g := range j.Groups {
+		peer := j.peerServing(g)
+		if peer == "" {
+			continue
+		}
+		for _, in := range j.member(g.Owner).Checks {
+			selected := slices.IndexFunc(in.Terms, func(t check.Term) bool {
+				return t.SelectsOwner && t.Kind == check.KindScript && t.Known && !t.Failing()
+			})
+			if selected >= 0 && includes(g, in.Name) {
+				j.Add(vrrpPeerUnselected, g.Owner, "%s serves %s, but script %s selects %s", peer, named(g.Addresses), in.Terms[selected].Name, g.Owner).Groups = []string{g.Name}
 			}
 		}
 	}
@@ -150,7 +188,9 @@ func (j *judge) peerServing(g api.Group) (peer string) {
 		followsPeer := func(v api.VirtualRouter) bool {
 			return v.Instance == a.Instance && !v.Up && v.Master != nil && v.Master.Node == ""
 		}
-		ownsAsBackup := func(n api.GroupNode) bool { return n.Name == g.Owner && slices.Contains(n.VRRPBackupOf, a.Instance) }
+		ownsAsBackup := func(n api.GroupNode) bool {
+			return n.Name == g.Owner && slices.Contains(n.VRRPBackupOf, a.Instance) && !slices.Contains(n.NoVRRPMasterOf, a.Instance)
+		}
 		switch {
 		case slices.ContainsFunc(j.VRRP, followsPeer):
 			peer = cmp.Or(peer, j.otherMaster(a.Instance))

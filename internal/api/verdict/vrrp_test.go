@@ -33,3 +33,44 @@ func TestAdviceBesideAVRRPPeer(t *testing.T) {
 		}
 	}
 }
+
+func TestAddressWithoutAVRRPMasterIsNotHealthy(t *testing.T) {
+	peer := &api.VRRPMaster{Address: netip.MustParseAddr("192.0.2.2"), Priority: 100}
+	for name, tt := range map[string]struct {
+		asked   string
+		routers []api.VirtualRouter
+		want    api.HealthState
+	}{
+		"the owner":                   {"lb1", []api.VirtualRouter{{Instance: "web", Mode: "hybrid"}}, api.Unknown},
+		"a standby":                   {"lb2", []api.VirtualRouter{{Instance: "web", Mode: "hybrid"}}, api.Unknown},
+		"a witness":                   {"w", nil, api.Unknown},
+		"a standby that hears one":    {"lb2", []api.VirtualRouter{{Instance: "web", Mode: "hybrid", Master: peer}}, api.Healthy},
+		"an owner that is now master": {"lb1", []api.VirtualRouter{{Instance: "web", Mode: "hybrid", Up: true}}, api.Healthy},
+	} {
+		st := healthy()
+		st.Node.Name, st.VRRP = tt.asked, tt.routers
+		owner := &st.Groups[0].Nodes[0]
+		owner.VRRPBackupOf, owner.NoVRRPMasterOf = []string{"web"}, []string{"web"}
+		Judge(&st, time.Now(), nil)
+		if st.Health.State != tt.want {
+			t.Errorf("%s: status says %+v, want %s", name, st.Health, tt.want)
+		}
+	}
+}
+
+func TestPeerThatServesWithoutTheRoleIsNotHealthy(t *testing.T) {
+	peer := &api.VRRPMaster{Address: netip.MustParseAddr("192.0.2.2"), Priority: 40}
+	for _, tt := range []struct {
+		selects, passes bool
+		want            string
+	}{{true, true, "vrrp-peer-unselected"}, {true, false, ""}, {false, true, ""}} {
+		st := healthy()
+		st.VRRP = []api.VirtualRouter{{Instance: "web", Mode: "hybrid", Master: peer}}
+		term := &st.Nodes[0].Checks[0].Terms[0]
+		term.SelectsOwner, term.OK = tt.selects, tt.passes
+		Judge(&st, time.Now(), nil)
+		if got := codesOf(st); got != tt.want {
+			t.Errorf("selects_owner %v, passes %v: the problems are %q, want %q", tt.selects, tt.passes, got, tt.want)
+		}
+	}
+}

@@ -22,6 +22,7 @@ import (
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -73,6 +74,7 @@ type Set struct {
 	log     *slog.Logger
 	kernel  *dataplane.Kernel
 	file    File
+	began   time.Duration // the start of the daemon, on CLOCK_BOOTTIME
 	slots   owner.Slots   // of hand-overs
 	decoder health.Reader // of the other members' reports
 	own     ownReport
@@ -108,7 +110,7 @@ type Set struct {
 // New returns an empty set. It can receive leases (Sink) at once; everything else starts with Open
 // and Run.
 func New(k *dataplane.Kernel, file File, log *slog.Logger) *Set {
-	return &Set{log: log, kernel: k, file: file, slots: owner.NewSlots(handOvers), all: make(map[string]*Runner)}
+	return &Set{log: log, kernel: k, file: file, began: boottime.Now(), slots: owner.NewSlots(handOvers), all: make(map[string]*Runner)}
 }
 
 // Open gives the set the parts that it needs to own addresses, and completes the default group's

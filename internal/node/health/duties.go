@@ -66,6 +66,11 @@ func DutiesOf(file *config.Config, instances []state.Instance) (d Duties) {
 	return d
 }
 
+// MayStartServices reports whether a takeover tells a hook, or the reader of one of the file's FIFOs.
+func (d Duties) MayStartServices(file *config.Config) bool {
+	return d.MasterHook || len(file.FIFOs) > 0
+}
+
 // hooksOf reports whether an instance or its sync group has a command for any state, and for MASTER.
 func hooksOf(file *config.Config, in *config.Instance) (some, master bool) {
 	all := []config.Hooks{in.Hooks}

@@ -100,6 +100,9 @@ type VirtualRouter struct {
 	Source netip.Addr `json:"source"`
 	// Master: it is VRRP master.
 	Master bool `json:"master,omitempty"`
+	// NoMaster and Due are those of vrrp.Member. Versions up to 1.0.0-rc.1 omit them.
+	NoMaster bool `json:"no_master,omitempty"`
+	Due      bool `json:"due,omitempty"`
 }
 
 // faults are all reasons for which the node cannot own.

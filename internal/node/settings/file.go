@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/node/health"
 )
 
 // overriddenBy returns the first line of a file that wins over the setting, or "".
@@ -53,6 +54,23 @@ func Conflicts(c state.SetCommand, file *config.Config, node string) (warnings [
 		}
 	}
 	return warnings
+}
+
+// CheckWarnings names --require where a new --check lets a dead application keep the addresses from a VRRP peer.
+// before are the settings that the command changes.
+func CheckWarnings(c state.SetCommand, before state.Settings, file *config.Config, node string) []string {
+	setsCheck := c.Check != nil && *c.Check != ""
+	if !setsCheck || *cmp.Or(c.Require, &before.Require) != "" {
+		return nil
+	}
+	for _, in := range file.Instances {
+		isHybrid := in.VRRP != nil && in.VRRP.Mode == config.VRRPHybrid
+		if isHybrid && health.DutiesOf(file, []state.Instance{{Name: in.Name}}).MayStartServices(file) {
+			return []string{fmt.Sprintf("%s has vrrp hybrid and a master hook, so it takes %s from a VRRP peer while --check fails, and then waits up to a minute; "+
+				"if no hook starts the application, use --require in place of --check", node, in.Name)}
+		}
+	}
+	return nil
 }
 
 // KeepsTimeout reports whether a file asks for another timeout than the command. All nodes share one timeout, so

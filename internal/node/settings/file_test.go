@@ -35,3 +35,29 @@ func TestWarningNamesTheLineThatWins(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckBehindAMasterHookNamesRequire(t *testing.T) {
+	const url, hybrid, hook = "http://127.0.0.1/", "vrrp hybrid\n", "notify_master /bin/true\n"
+	for _, c := range []struct {
+		lines  string
+		set    state.SetCommand
+		before state.Settings
+		warns  bool
+	}{
+		{hybrid + hook, state.SetCommand{Check: new(url)}, state.Settings{}, true},
+		{hybrid + hook, state.SetCommand{Check: new(url), Require: new("")}, state.Settings{Require: url}, true},
+		{hybrid + hook, state.SetCommand{Check: new(url)}, state.Settings{Require: url}, false},
+		{hybrid + hook, state.SetCommand{Check: new("")}, state.Settings{}, false},
+		{hybrid + "notify_backup /bin/true\n", state.SetCommand{Check: new(url)}, state.Settings{}, false},
+		{hook, state.SetCommand{Check: new(url)}, state.Settings{}, false},
+	} {
+		text := "vrrp_instance web {\ninterface eth0\nvirtual_router_id 51\nvirtual_ipaddress {\n192.0.2.10/24\n}\n" + c.lines + "}\n"
+		file, problems := config.LoadBytes("f", []byte(text), config.Options{HostName: "lb1"})
+		if file == nil {
+			t.Fatal(problems)
+		}
+		if got := fmt.Sprint(CheckWarnings(c.set, c.before, file, "lb1")); strings.Contains(got, "--require") != c.warns {
+			t.Errorf("CheckWarnings(%+v, %+v) beside %q = %s, want a warning: %v", c.set, c.before, c.lines, got, c.warns)
+		}
+	}
+}

@@ -1,25 +1,24 @@
-package grouprunner
+package health
 
 import (
 	"testing"
 
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/node/health"
 )
 
 func TestHookOrFIFOMayStartServices(t *testing.T) {
 	for _, c := range []struct {
 		fifos  []*config.FIFO
-		duties health.Duties
+		duties Duties
 		want   bool
 	}{
-		{nil, health.Duties{Hooks: true}, false},
-		{nil, health.Duties{MasterHook: true}, true},
-		{[]*config.FIFO{{}}, health.Duties{}, true},
+		{nil, Duties{Hooks: true}, false},
+		{nil, Duties{MasterHook: true}, true},
+		{[]*config.FIFO{{}}, Duties{}, true},
 	} {
 		file := new(config.Config)
 		file.FIFOs = c.fifos
-		if got := mayStartServices(file, c.duties); got != c.want {
+		if got := c.duties.MayStartServices(file); got != c.want {
 			t.Errorf("%d FIFOs and %+v: got %v", len(c.fifos), c.duties, got)
 		}
 	}
