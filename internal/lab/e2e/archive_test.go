@@ -45,6 +45,7 @@ func TestSourceArchiveHasAVersionAndADate(t *testing.T) {
 	for _, tt := range []struct{ release, want string }{
 		{"1.2.0-dev", "1.2.0~dev.20260304050607"},
 		{"1.2.0-rc.1", "1.2.0~rc.1"},
+		{"1.2.0-rc.2-dev", "1.2.0~rc.2~dev.20260304050607"},
 		{"1.2.0", "1.2.0"},
 	} {
 		must(t, os.WriteFile(file, []byte(strings.ReplaceAll(source, strconv.Quote(buildinfo.Version), strconv.Quote(tt.release))), 0o600))
