@@ -130,6 +130,8 @@ func TestOldPairDataDirectoriesOpen(t *testing.T) {
 		"cbb6ade5-cloud": pair.Out,
 		"d5290bb8-lan":   pair.Out, "d5290bb8-register": pair.Shared, "d5290bb8-service": pair.Out, "d5290bb8-settings": pair.Out,
 		"d5290bb8-cloud": pair.Out,
+		"c3a4bdd5-lan":   pair.Out, "c3a4bdd5-register": pair.Shared, "c3a4bdd5-service": pair.Out, "c3a4bdd5-settings": pair.Out,
+		"c3a4bdd5-cloud": pair.Out, "c3a4bdd5-page": pair.Out,
 	} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()

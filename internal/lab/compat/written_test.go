@@ -121,9 +121,12 @@ func (r report) content() []string {
 	return facts
 }
 
-// all adds the members and their drains to content.
+// all adds the feature level, the members and their drains to content.
 func (r report) all() []string {
 	facts := r.content()
+	if level := r.status.Cluster.FeatureLevel; level > 0 { // the oldest programs have no levels
+		facts = append(facts, fmt.Sprint("feature level ", level))
+	}
 	for _, n := range r.status.Nodes {
 		facts = append(facts, fmt.Sprintf("node %s %s at %s drained %t", n.Name, n.ID, n.Address, n.Drained))
 		for _, group := range n.DrainedIn {
@@ -138,6 +141,7 @@ func requireFacts(t *testing.T, b *backup.Backup, want []string) {
 	t.Helper()
 	s := b.Default().State
 	facts := []string{"cluster " + s.ClusterID, fmt.Sprint("heartbeat ", s.Heartbeat.Current.Seconds()), "tiebreak " + s.Tiebreak.String()}
+	facts = append(facts, fmt.Sprint("feature level ", s.FeatureLevel()))
 	for _, n := range s.Nodes {
 		facts = append(facts, fmt.Sprintf("node %s %s at %s drained %t", n.Name, n.ID, n.Address, n.Drained))
 	}
@@ -178,7 +182,11 @@ func requireSettings(t *testing.T, archive string, nodes ...*cluster.Node) {
 		Drain: 45 * time.Second, StatusPage: "127.0.0.1:7356", Timeout: 1500 * time.Millisecond, PauseResets: 1,
 	}
 	for _, n := range nodes {
-		got := must(n.Backup())(t).Default().State.Settings
+		s := must(n.Backup())(t).Default().State
+		got := s.Settings
+		if strings.HasSuffix(archive, "-page") && (got.StatusPage != "node:7356" || s.FeatureLevel() != 11) {
+			t.Errorf("the status page is %q at feature level %d, want node:7356 at level 11", got.StatusPage, s.FeatureLevel())
+		}
 		if strings.HasSuffix(archive, "-cloud") && got.Cloud != "aws" {
 			t.Errorf("the cloud is %q, want aws", got.Cloud)
 		}
@@ -242,7 +250,7 @@ func requireCommit(t *testing.T, nodes ...*cluster.Node) {
 // TestOldDataDirectoriesOpen opens the data directories of each old version, finds all that the old
 // version reported, and runs the cluster from them.
 func TestOldDataDirectoriesOpen(t *testing.T) {
-	for _, version := range []string{"c9b7863", "262af67", "5ed6bda", "6c70adf5-voters", "663eb8be-voters", "55039196-voters", "65ed2457-voters", "0eb6eba4-voters", "23aa12c0-voters", "cbb6ade5-voters", "d5290bb8-voters"} {
+	for _, version := range []string{"c9b7863", "262af67", "5ed6bda", "6c70adf5-voters", "663eb8be-voters", "55039196-voters", "65ed2457-voters", "0eb6eba4-voters", "23aa12c0-voters", "cbb6ade5-voters", "d5290bb8-voters", "c3a4bdd5-voters"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			dir := unpack(t, "testdata/written/"+version+".tar.gz")
@@ -295,6 +303,10 @@ func TestOldBackupsRecover(t *testing.T) {
 		"d5290bb8-lan/lb1.backup", "d5290bb8-lan/lb2.backup", "d5290bb8-register/lb1.backup", "d5290bb8-register/lb2.backup",
 		"d5290bb8-service/lb1.backup", "d5290bb8-service/lb2.backup", "d5290bb8-settings/lb1.backup", "d5290bb8-settings/lb2.backup",
 		"d5290bb8-cloud/lb1.backup", "d5290bb8-cloud/lb2.backup",
+		"c3a4bdd5-voters/lb1.backup", "c3a4bdd5-voters/lb2.backup", "c3a4bdd5-voters/lb3.backup",
+		"c3a4bdd5-lan/lb1.backup", "c3a4bdd5-lan/lb2.backup", "c3a4bdd5-register/lb1.backup", "c3a4bdd5-register/lb2.backup",
+		"c3a4bdd5-service/lb1.backup", "c3a4bdd5-service/lb2.backup", "c3a4bdd5-settings/lb1.backup", "c3a4bdd5-settings/lb2.backup",
+		"c3a4bdd5-cloud/lb1.backup", "c3a4bdd5-cloud/lb2.backup", "c3a4bdd5-page/lb1.backup", "c3a4bdd5-page/lb2.backup",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
