@@ -57,11 +57,8 @@ func (o *Owner) considerRelay(in *ownInputs, nodes []policy.Node) {
 	isFit := o.monitor.hasCarrier && len(in.self.Faults) == 0
 	o.leader.wasFit = o.leader.wasFit || isFit
 	canServe := isFit && !in.self.Drained
-	if canServe || o.leader.couldServe { // the last iteration may be a second old
-		o.leader.unableSince = in.now
-	}
-	o.leader.couldServe = canServe
-	tenure := policy.Tenure{Unable: in.now - max(o.leader.since, o.leader.unableSince), Owns: in.was == owning, WasFit: o.leader.wasFit}
+	unable := min(o.leader.drops.Note(in.now, canServe), in.now-o.leader.since)
+	tenure := policy.Tenure{Unable: unable, Owns: in.was == owning, WasFit: o.leader.wasFit}
 	in.decision = policy.Relay(in.decision, tenure, in.self, nodes)
 	o.leader.relayFailed = o.leader.relayFailed && in.decision.Relayed
 }

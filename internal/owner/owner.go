@@ -66,9 +66,7 @@ type leadership struct {
 	unreachable []string // members that were not responding in the last iteration as leader
 	wasFit      bool     // that of policy.Tenure
 	relayFailed bool     // the hand-over to a witness has failed, and is being retried
-	// couldServe is the finding of the last iteration, and unableSince the time at which it last became false.
-	couldServe  bool
-	unableSince time.Duration
+	drops       policy.Drops
 }
 
 // New returns the Owner of a group. It starts nothing; call Run.

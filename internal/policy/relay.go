@@ -13,11 +13,41 @@ const (
 	relayAfter = 2500 * time.Millisecond
 	// hookRaisesLinkWithin replaces it for an owner whose hook for MASTER may be about to raise the link.
 	hookRaisesLinkWithin = 10 * time.Second
+	// steadyAfter is how long a link must work until its earlier drops no longer count.
+	steadyAfter = 10 * time.Second
+	// longDrop is a drop that a relay would have ended. If the leader is still in place, its peer was not lost.
+	longDrop = 2 * relayAfter
 )
+
+// Drops adds up the times in which a leader could not serve, so that a link that flaps does not begin the
+// wait for a relay anew. The zero value knows of none.
+type Drops struct {
+	unable bool
+	// since is when unable last changed, and earlier the sum of the drops before that.
+	since, earlier time.Duration
+}
+
+// Note records whether the leader can serve, and returns its Tenure.Unable.
+func (d *Drops) Note(now time.Duration, canServe bool) time.Duration {
+	switch lasted := now - d.since; {
+	case canServe && d.unable && lasted < longDrop:
+		*d = Drops{since: now, earlier: d.earlier + lasted}
+	case canServe && d.unable: // a switch that has restarted may drop its ports once more
+		*d = Drops{}
+	case !canServe && !d.unable && lasted < steadyAfter:
+		d.unable, d.since = true, now
+	case !canServe && !d.unable:
+		*d = Drops{unable: true, since: now}
+	}
+	if !d.unable {
+		return 0
+	}
+	return d.earlier + now - d.since
+}
 
 // A Tenure is what a leader has done in its term.
 type Tenure struct {
-	// Unable is the time since it was elected, or since it could last serve.
+	// Unable is the time for which it could not serve, by [Drops].
 	Unable time.Duration
 	// Owns means that it has the addresses now, and WasFit that it has ever had a carrier and no fault.
 	Owns, WasFit bool

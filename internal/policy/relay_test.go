@@ -66,3 +66,26 @@ func TestWitnessWaitsForALink(t *testing.T) {
 		t.Errorf("beside a node with a link: %+v", d)
 	}
 }
+
+func TestDropsAddUp(t *testing.T) {
+	// Each character is a second in which the leader can serve (.) or cannot (x).
+	for seconds, want := range map[string]time.Duration{
+		"..xxx":            2 * time.Second,
+		"xx.":              0,
+		"xx.xx":            3 * time.Second,
+		"x.x.x.x":          3 * time.Second,
+		"xx.........xx":    3 * time.Second,
+		"xx..........xx":   time.Second,
+		"xxxxxxxxxxxx.xx":  time.Second,
+		"x.xxxxxxxxxxx.xx": time.Second,
+	} {
+		var d Drops
+		var got time.Duration
+		for i, c := range seconds {
+			got = d.Note(time.Duration(i)*time.Second, c == '.')
+		}
+		if got != want {
+			t.Errorf("%s: Note = %v, want %v", seconds, got, want)
+		}
+	}
+}

@@ -59,7 +59,11 @@ type layout struct {
 	twoGroups bool
 	// noGateway means that the default route avoids the front card.
 	noGateway bool
+	// tracksService adds trackedService to the check.
+	tracksService bool
 }
+
+const trackedService = "app"
 
 func (l layout) String() string {
 	return fmt.Sprintf("%s,via=%s,advertised=%s,backends=%s,quick=%v", l.third, l.via, l.advertised, l.backends, l.quickStart)
@@ -136,11 +140,17 @@ func (s *site) addNode(t *testing.T, advertised card) *dt.Machine {
 	m := s.Add("")
 	m.AddSecondCard(back.of(m))
 	m.WriteConfig(s.file(m, advertised))
+	if s.tracksService {
+		m.Units.Set(trackedService, true)
+	}
 	if len(s.Machines) > 1 {
 		s.admit(t, m, dt.JoinOptions{Advertise: advertised.of(m)})
 		return m
 	}
 	seed := store.Seed{Settings: state.Settings{Check: "http://127.0.0.1/health"}}
+	if s.tracksService {
+		seed.Services = []string{trackedService}
+	}
 	if s.quickStart {
 		seed.Instances = []state.Instance{placement.DefaultInstance([]state.Address{{Prefix: netip.PrefixFrom(dt.VIP, 24)}})}
 	}

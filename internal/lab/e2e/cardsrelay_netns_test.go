@@ -62,3 +62,23 @@ func TestCardsNewOwnersHookRaisesTheLink(t *testing.T) {
 		must(t, s.Lab.LinkDown(s.a.Host))
 	})
 }
+
+func TestCardsFlappingCableFailsOver(t *testing.T) {
+	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
+	s.addWitness(netlab.Peer)
+	const interval, flaps, most = 50 * time.Millisecond, 8, 6 * time.Second
+	began := time.Now()
+	r := get[Requests](t)(RequestDuring(s.Lab.Client(0), vip4, interval, func() error {
+		for range flaps {
+			must(t, s.Lab.LinkDown(s.a.Host, netlab.Front))
+			time.Sleep(2 * time.Second)
+			must(t, s.Lab.LinkUp(s.a.Host, netlab.Front))
+			time.Sleep(time.Second)
+		}
+		return nil
+	}))
+	within(t, "the flapping", time.Since(began)-time.Duration(r.Succeeded)*interval, most, 0)
+	if owner := get[*netlab.Host](t)(s.Lab.Owner(vip4)); owner != s.b.Host {
+		t.Errorf("%s answers, want the standby", owner.Name)
+	}
+}
