@@ -11,10 +11,12 @@ import (
 func TestFlappingServiceLosesToThePeer(t *testing.T) {
 	const bound = 50 * time.Second
 	other := weightedScript{testsOther, 5 * time.Second, 3, largeWeight}
-	for _, of := range []site{{script: weightedScript{tests: noScript}, hook: noHook}, {script: other, hook: noHook}, {script: other, hook: hookMails}} {
+	none := weightedScript{tests: noScript}
+	for _, of := range []site{{script: none, hook: noHook}, {script: other, hook: noHook}, {script: other, hook: hookMails}, {onlyCheck: true, script: other, hook: noHook}} {
 		for _, period := range []time.Duration{3 * simTick, 9 * simTick, 1500 * time.Millisecond, 3 * time.Second, 6 * time.Second, 12 * time.Second, 21 * time.Second} {
 			for _, down := range []time.Duration{period / 3, period * 2 / 3} {
-				if settles := period-down >= 10*time.Second; settles { // these are single failures, which the table of sites has
+				settles := period-down >= 10*time.Second // these are single failures, which the table of sites has
+				if unnoticed := of.onlyCheck && down < 2*time.Second; settles || unnoticed {
 					continue
 				}
 				of.noPreempt = preempts
