@@ -413,7 +413,7 @@ func (h *Holders) Barred(id, boot string) *Finding {
 }
 
 const (
-	hintHolders = `stop raftvip on all machines but one; there run "raftvip node move-here" before you start it again`
+	hintHolders = `stop raftvip on all but one of the machines with this identity; there run "raftvip node move-here" before you start it again`
 	hintBack    = `stop its daemon, clear its data directory, and paste there the line that a member prints for: raftvip token create --replace`
 )
 

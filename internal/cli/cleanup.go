@@ -21,6 +21,9 @@ import (
 	"github.com/raftvip/raftvip/vip/route"
 )
 
+// noCleanupNeeded is the hint beside a daemon that works.
+const noCleanupNeeded = `a running daemon needs no cleanup, and may be serving clients: see "raftvip status"; it cleans up when it stops`
+
 func cleanupCommand(g *globals) *cobra.Command {
 	var all bool
 	c := &cobra.Command{
@@ -93,7 +96,7 @@ func cleanup(cmd *cobra.Command, g *globals, options guard.Options) error {
 	remains, err := guard.Seize(options)
 	if err != nil {
 		if errors.Is(err, guard.ErrInUse) {
-			err = api.WithHint(fmt.Errorf("a daemon is running in this network namespace: %w", err), "stop the daemon first; it cleans up when it stops")
+			err = api.WithHint(fmt.Errorf("a daemon is running in this network namespace: %w", err), noCleanupNeeded)
 		}
 		return err
 	}
@@ -143,7 +146,7 @@ func noDaemon(ctx context.Context, g *globals) error {
 	st, err := g.status(ctx)
 	switch {
 	case err == nil:
-		return api.WithHint(fmt.Errorf("a daemon is running here (node %s)", st.Node.Name), "stop the daemon first; it cleans up when it stops")
+		return api.WithHint(fmt.Errorf("a daemon is running here (node %s)", st.Node.Name), noCleanupNeeded)
 	case errors.Is(err, api.ErrNoDaemon):
 		return nil
 	}

@@ -43,7 +43,7 @@ func recoverFromBackup(cmd *cobra.Command, g *globals, n *nodeFlags, file string
 	data, err := store.OpenDataDir(c.Raft.DataDir)
 	if err != nil {
 		if errors.Is(err, store.ErrDataDirInUse) {
-			err = api.WithHint(err, "stop the daemon first: systemctl stop raftvip")
+			err = api.WithHint(err, `only if "raftvip status" shows that no client is served, stop the daemon first: systemctl stop raftvip`)
 		}
 		return err
 	}

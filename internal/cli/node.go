@@ -32,7 +32,7 @@ directory elsewhere. Stop the daemon on this machine first.`,
 			data, err := store.OpenDataDir(c.Raft.DataDir)
 			if err != nil {
 				if errors.Is(err, store.ErrDataDirInUse) {
-					return api.WithHint(err, "stop the daemon first: systemctl stop raftvip")
+					return api.WithHint(err, `only if "raftvip status" reports an identity problem of this node, stop the daemon first: systemctl stop raftvip`)
 				}
 				return err
 			}

@@ -100,7 +100,7 @@ func TestStatusPrintsEachProblemOnce(t *testing.T) {
 	if err := printStatus(&out, st, false, true); err != nil {
 		t.Fatal(err)
 	}
-	if want := "degraded: keepalived runs\nhint: stop either it or raftvip\nwarning: weak\n\n"; !strings.HasPrefix(out.String(), want) {
+	if want := "degraded: keepalived runs\nhint: " + st.Problems[0].Fix + "\nwarning: weak\n\n"; !strings.HasPrefix(out.String(), want) {
 		t.Errorf("got\n%s\nwant\n%s", &out, want)
 	}
 }

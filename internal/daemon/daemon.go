@@ -237,7 +237,7 @@ func (d *Daemon) close() {
 
 func dataDirHint(err error) error {
 	if errors.Is(err, store.ErrDataDirInUse) {
-		return api.WithHint(err, "another daemon uses this data directory; stop it, or choose another directory with --data-dir")
+		return api.WithHint(err, `another daemon uses this data directory, and may be serving clients: see "raftvip status"; a second daemon needs its own --data-dir`)
 	}
 	return err
 }

@@ -17,7 +17,7 @@ import (
 
 // errNeedsCluster says why a daemon without a cluster does not take a file.
 var errNeedsCluster = api.WithHint(errors.New("the file has instances without vrrp only, and this daemon has no cluster"),
-	`make this change on all nodes and run "systemctl stop raftvip" on each; then run "raftvip init --now" on one, and the command that it prints on the others`)
+	`this change interrupts clients, so plan it: make it on all nodes and run "systemctl stop raftvip" on each; then run "raftvip init --now" on one, and the command that it prints on the others`)
 
 // needsNoCluster reports whether every instance of a file is a plain VRRP router.
 func needsNoCluster(c *config.Config) bool {

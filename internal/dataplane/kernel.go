@@ -239,7 +239,7 @@ func ips(left []vip.Leftover) []netip.Addr {
 
 func guardHint(err error) error {
 	if errors.Is(err, guard.ErrInUse) {
-		return api.WithHint(err, "one daemon runs in each network namespace; stop the other one first")
+		return api.WithHint(err, `one daemon runs in each network namespace; see "raftvip status" before you stop the other one, which may be serving clients`)
 	}
 	return err
 }

@@ -193,7 +193,7 @@ func (srv *Server) removeNode(ctx context.Context, in api.NodeRequest) (n state.
 	}
 	if n.ID == srv.Node.Self().NodeID {
 		if len(s.Nodes) == 1 {
-			return n, 0, state.Refuse(state.CodeLastVoter, "to end the cluster, run: raftvip reset --force",
+			return n, 0, state.Refuse(state.CodeLastVoter, "to keep the addresses, first add a node with raftvip token create; to end the cluster and its addresses, run: raftvip reset --force",
 				"%s is the only node of the cluster", n.Name)
 		}
 		return n, 0, state.Refuse(state.CodeLastVoter, `move the leadership to another node first: raftvip transfer`, "%s is the leader of the cluster", n.Name)

@@ -134,7 +134,8 @@ func (srv *Server) explain(o objection) *api.PendingRemoval {
 	}
 	if o.err != nil {
 		p.What = fmt.Sprintf("the cluster keeps %s, until the file of %s can be compared (%s)", kept, other, oneLine(o.err))
-		p.Fix = fmt.Sprintf("start %s; or, if the removal is intended, run on %s: raftvip reload --force", other, self)
+		p.Fix = fmt.Sprintf("start %s, or take the change back on %s and run raftvip reload there; "+
+			"only if no client needs what it removes, run on %[2]s: raftvip reload --force", other, self)
 	}
 	for _, r := range o.held {
 		if r.Whole {

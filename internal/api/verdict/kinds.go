@@ -3,6 +3,7 @@ package verdict
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/raftvip/raftvip/internal/api"
 )
@@ -33,8 +34,8 @@ const (
 		"if clients do reach it, run: raftvip set --knock off"
 	awaitProvider  = "if this lasts, see: raftvip announce status"
 	leaveSecond    = "on each node of the cluster that lists fewer nodes, run raftvip reset --force (in a container, delete its data), write all nodes in peers, and start raftvip"
-	settleFile     = "if that file is right, run raftvip reload --force on NODE; otherwise correct it, and run raftvip reload there"
-	rerunHook      = "correct what \"journalctl -u raftvip\" shows on NODE; to run its hooks again, which moves its addresses to another node, run there: systemctl restart raftvip"
+	settleFile     = "run raftvip reload --force --dry-run on NODE, and repeat it without --dry-run if all changes are right; otherwise correct that file, and run raftvip reload there"
+	rerunHook      = "correct what \"journalctl -u raftvip\" shows on NODE; to run its hooks again, which also takes its addresses away, run there: systemctl restart raftvip"
 	removeConflict = "find that machine and remove the address from it"
 )
 
@@ -73,7 +74,7 @@ var (
 	DiskFull           = kind("disk-full", degraded, 0, "free space on the file system of its data directory")
 	OwnAddressLost     = kind("own-address-lost", degraded, 0, "repair the network configuration of NODE; if the loss is intended, restart raftvip there")
 	lvsNotRunning      = kind("lvs-not-running", degraded, 0, "")
-	keepalivedRuns     = kind("keepalived-runs", degraded, 0, "stop either it or raftvip")
+	keepalivedRuns     = kind("keepalived-runs", degraded, 0, "take the cluster's addresses out of its file, and reload it; if it has no other work, stop and disable it")
 	vrrpNoOwner        = kind("vrrp-peer-no-owner", degraded, 5, "").fails("owner")
 	vrrpOwnerUnknown   = kind("vrrp-peer-owner-unknown", degraded, 6, "").fails("owner")
 	notRemoved         = kind("not-removed", degraded, 7, "only the guard keeps them silent; see the log of NODE, or take the interface down").fails("address")
@@ -92,7 +93,7 @@ var (
 	masterHookPending  = kind("notify-master-pending", degraded, 0, "if it starts the service, clients wait; to see the hooks, run on each node: raftvip status --verbose", masterHookFailed)
 	FileLacks          = kind("file-lacks-instance", degraded, 0, "").warns("config")
 	tiebreakUnready    = kind("tiebreak-not-ready", degraded, 0, "").warns("tiebreak")
-	noServiceFailover  = kind("no-service-failover", degraded, 0, "if its service fails, move the addresses by running on NODE: systemctl stop raftvip").warns("tiebreak")
+	noServiceFailover  = kind("no-service-failover", degraded, 0, "reconnect the daemons, and see raftvip doctor; only if the service of NODE fails meanwhile, run on NODE: systemctl stop raftvip").warns("tiebreak")
 	NoQuorum           = kind("no-quorum", degraded, 4, "")
 	NoLeader           = kind("no-leader", degraded, 4, "", NoIdentity, noCluster, NoQuorum)
 	lastMajority       = kind("last-majority", degraded, 0, "")
@@ -178,6 +179,8 @@ func kind(code string, severity api.Severity, exit int, fix string, causes ...*K
 
 // Code returns the code that scripts and metrics know.
 func (k *Kind) Code() string { return k.code }
+
+func (k *Kind) fixFor(node string) string { return strings.ReplaceAll(k.fix, "NODE", node) }
 
 func (k *Kind) warns(check string) *Kind { k.Check = check; return k }
 func (k *Kind) fails(check string) *Kind { k.Check, k.Fails = check, true; return k }

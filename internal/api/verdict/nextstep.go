@@ -26,19 +26,52 @@ func nextSteps(j *judge) {
 			p.Fix = j.silentVoterFix(j.member(p.Node))
 		case p.Fix == oneVoter.fix && admitted >= 0:
 			p.Fix = admittedFix(j.Nodes[admitted])
+		case advisesRestart(*p) && j.needsDaemonOf(p.Node):
+			p.Fix = "a restart of raftvip on " + p.Node + " can interrupt clients now, because no other node could serve meanwhile; " + p.Fix
 		}
 	}
 }
 
-// silentVoterFix covers an owner that has lost a node together with its clients, and keeps its majority over another card.
+// silentVoterFix says how to bring a node of three or more back. It also covers an owner that has lost that node together
+// with its clients, and keeps its majority over another card. Beside a dead node a stop of the owner ends all service,
+// so that advice needs a sign, and comes last.
 func (j *judge) silentVoterFix(silent api.Node) string {
-	leaderOwns := slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Owner == j.Cluster.Leader })
-	couldOwn := silent.Role != "witness" && !silent.Drained && len(silent.DrainedIn) == 0
-	if !couldOwn || j.Cluster.Voters < 3 || !leaderOwns {
+	if silent.Role == "witness" || silent.Drained || j.Cluster.Voters < 3 {
 		return ""
 	}
-	return fmt.Sprintf("start %s, or repair the link to it; if its daemon runs and reaches another voter, but clients get no answer, "+
-		"run on %s: systemctl stop raftvip; start it again if no node takes over", silent.Name, j.Cluster.Leader)
+	fix := fmt.Sprintf("start %s or its daemon (systemctl start raftvip), or repair the link to it; "+
+		"if that machine is lost, run: raftvip token create --replace %[1]s", silent.Name)
+	if couldOwn := len(silent.DrainedIn) == 0; couldOwn && j.leaderMayBeCutOff() {
+		fix += fmt.Sprintf("; only if the daemon of %s runs and reaches another voter, but clients get no answer, "+
+			"run on %s: systemctl stop raftvip; start it again if no node takes over", silent.Name, j.Cluster.Leader)
+	}
+	return fix
+}
+
+// leaderMayBeCutOff reports whether the leader owns, and there is a sign that it may have lost its clients or its backends.
+func (j *judge) leaderMayBeCutOff() bool {
+	isSign := func(p api.Problem) bool {
+		failsOnLeader := p.Node == j.Cluster.Leader && (p.Code == checkFails.code || p.Code == ownerServiceDown.code)
+		return failsOnLeader || p.Code == CardLayout.code
+	}
+	leaderOwns := slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Owner == j.Cluster.Leader })
+	return leaderOwns && slices.ContainsFunc(j.List, isSign)
+}
+
+// advisesRestart reports whether a problem has the fix of its kind, and that fix restarts the daemon of the problem's node.
+func advisesRestart(p api.Problem) bool {
+	k := kinds[p.Code]
+	return slices.Contains([]*Kind{masterHookFailed, hookFailed, guardOff, OwnAddressLost, LogOutputLost}, k) && p.Fix == k.fixFor(p.Node)
+}
+
+// needsDaemonOf reports whether some address could be silent while the daemon of a node restarts.
+func (j *judge) needsDaemonOf(node string) bool {
+	lacksVotes := slices.ContainsFunc([]*Kind{lastMajority, oneVoter, twoVoters, noReserve, tiebreakUnready}, func(k *Kind) bool { return k.In(j.List) })
+	lacksSuccessor := func(g api.Group) bool {
+		succeeds := func(n api.GroupNode) bool { return n.Name != node && n.Eligible && j.unfit(g, n) == "" }
+		return g.Owner == node && len(g.Addresses) > 0 && !slices.ContainsFunc(g.Nodes, succeeds)
+	}
+	return lacksVotes || j.Cluster.Voters > 1 && slices.ContainsFunc(j.Groups, lacksSuccessor)
 }
 
 func admittedFix(n api.Node) string {

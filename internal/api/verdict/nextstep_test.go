@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -9,27 +10,70 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 )
 
+func fixOf(t *testing.T, st api.Status, found List, k *Kind) string {
+	t.Helper()
+	Judge(&st, time.Now(), found)
+	at := slices.IndexFunc(st.Problems, func(p api.Problem) bool { return p.Code == k.code })
+	if at < 0 {
+		t.Fatalf("the problems are %s, want %s", codesOf(st), k.code)
+	}
+	return st.Problems[at].Fix
+}
+
 // A stop of the owner ends all service, unless the silent node can be elected and can own.
 func TestHintStopsTheOwnerOnlyForASuccessor(t *testing.T) {
-	hint := func(drained bool, drainedIn ...string) string {
+	sign := func(k *Kind, node string) (found List) {
+		found.Add(k, node, "SIGN")
+		return found
+	}
+	const replace = "raftvip token create --replace lb2"
+	start := []string{"systemctl start raftvip", replace}
+	stop := slices.Concat(start, []string{"reaches another voter", "run on lb1: systemctl stop raftvip", "start it again"})
+	for name, tc := range map[string]struct {
+		found     List
+		drained   bool
+		drainedIn []string
+		want      []string // in this order
+	}{
+		"a dead standby":              {want: start},
+		"a split layout":              {found: sign(CardLayout, ""), want: stop},
+		"the owner's check fails":     {found: sign(checkFails, "lb1"), want: stop},
+		"the owner's service is down": {found: sign(ownerServiceDown, "lb1"), want: stop},
+		"another owner's check fails": {found: sign(checkFails, "lb3"), want: start},
+		"a drained node":              {found: sign(CardLayout, ""), drained: true},
+		"a node drained in one group": {found: sign(CardLayout, ""), drainedIn: []string{"default"}, want: start},
+	} {
 		st := healthy()
-		st.Nodes[1].Alive, st.Nodes[1].Drained, st.Nodes[1].DrainedIn = false, drained, drainedIn
-		Judge(&st, time.Now(), nil)
-		at := slices.IndexFunc(st.Problems, func(p api.Problem) bool { return p.Code == voterSilent.code })
-		if at < 0 {
-			t.Fatalf("the problems are %s", codesOf(st))
-		}
-		return st.Problems[at].Fix
-	}
-	for _, want := range []string{"reaches another voter", "run on lb1: systemctl stop raftvip", "start it again"} {
-		if got := hint(false); !strings.Contains(got, want) {
-			t.Errorf("%q lacks %q", got, want)
+		st.Nodes[1].Alive, st.Nodes[1].Drained, st.Nodes[1].DrainedIn = false, tc.drained, tc.drainedIn
+		got := fixOf(t, st, tc.found, voterSilent)
+		inOrder := regexp.MustCompile(strings.Join(tc.want, ".*")).MatchString(got)
+		if stops := slices.Equal(tc.want, stop); !inOrder || strings.Contains(got, "stop") != stops {
+			t.Errorf("%s: the fix is %q, want %q and no other stop", name, got, tc.want)
 		}
 	}
-	if got := hint(true); strings.Contains(got, "stop") {
-		t.Errorf("beside a drained node: %s", got)
-	}
-	if got := hint(false, healthy().Groups[0].Name); strings.Contains(got, "stop") {
-		t.Errorf("beside a node that is drained in one group: %s", got)
+}
+
+func TestHintSaysFirstThatARestartInterruptsClients(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change     func(*api.Status)
+		interrupts []string
+	}{
+		"a whole cluster":        {func(*api.Status) {}, nil},
+		"no further loss":        {func(s *api.Status) { s.Nodes[2].Alive, s.Cluster.Tolerates = false, new(0) }, []string{"lb1", "lb2"}},
+		"an ineligible standby":  {func(s *api.Status) { s.Groups[0].Nodes[1].Eligible = false }, []string{"lb1"}},
+		"a standby with no role": {func(s *api.Status) { s.Groups[0].Nodes[1] = api.GroupNode{Name: "lb2", Unselected: true} }, []string{"lb1"}},
+	} {
+		for _, k := range []*Kind{masterHookFailed, hookFailed, guardOff, OwnAddressLost, LogOutputLost} {
+			for _, node := range []string{"lb1", "lb2"} {
+				st, found := healthy(), List{}
+				tc.change(&st)
+				found.Add(k, node, "TEXT")
+				got := fixOf(t, st, found, k)
+				warns := strings.HasPrefix(got, "a restart of raftvip on "+node+" can interrupt clients")
+				if want := slices.Contains(tc.interrupts, node); warns != want {
+					t.Errorf("%s, %s on %s: the fix is %q, want a warning first: %v", name, k.code, node, got, want)
+				}
+			}
+		}
 	}
 }

@@ -21,7 +21,7 @@ type List []api.Problem
 func (l *List) Add(k *Kind, node, format string, args ...any) *api.Problem {
 	*l = append(*l, api.Problem{
 		Code: k.code, Severity: k.severity, Exit: k.exit, Node: node,
-		Text: display.Line(fmt.Sprintf(format, args...)), Fix: strings.ReplaceAll(k.fix, "NODE", node),
+		Text: display.Line(fmt.Sprintf(format, args...)), Fix: k.fixFor(node),
 	})
 	return &(*l)[len(*l)-1]
 }
