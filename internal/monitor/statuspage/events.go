@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 )
 
 // Snapshot is one event of /events, and what the page shows.
@@ -15,6 +16,8 @@ type Snapshot struct {
 	Status  api.Status `json:"status"`
 	History []api.Move `json:"history"`
 	Outages []Outage   `json:"outages,omitempty"`
+	// Hints has an entry for each fix in Status.
+	Hints map[string]verdict.Hint `json:"hints,omitempty"`
 }
 
 const (
@@ -91,7 +94,8 @@ func (s *server) follow(w http.ResponseWriter, r *http.Request, send func(out *s
 // snapshots feeds the page: a Snapshot after each change.
 func (s *server) snapshots(w http.ResponseWriter, r *http.Request) {
 	s.follow(w, r, func(out *stream) {
-		out.send("message", Snapshot{Now: time.Now(), Status: s.Status(), History: s.History(), Outages: s.Outages()})
+		st := s.Status()
+		out.send("message", Snapshot{Now: time.Now(), Status: st, History: s.History(), Outages: s.Outages(), Hints: verdict.Hints(st)})
 	})
 }
 

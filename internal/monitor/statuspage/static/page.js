@@ -302,11 +302,12 @@ function showHistory() {
   patch($("history"), rows.length ? rows : [el("tr", {}, el("td", { colspan: 4 }, "No moves in this period."))]);
 }
 
-// hint sets the command at the end of a fix apart, so that a click selects it.
+// hint puts a command into one box with its condition. A click selects the command.
+// A daemon that was downgraded under an open page sends no hints.
 function hint({ fix }) {
   if (!fix) return [];
-  const [, words, command] = /^(.*\brun(?: on \w+| here)?: |.*: (?=raftvip ))((?:(?!; (?:if|or|only|then|otherwise) | \().)+)$/.exec(fix) ?? [, fix];
-  return [el("p", { class: "hint" }, "Hint: " + localTimes(words), command && el("code", {}, command))];
+  const { words = "", lead, command } = latest.hints?.[fix] ?? { words: fix };
+  return [el("p", { class: "hint" }, "Hint: " + localTimes(words), command && el("span", { class: "step" }, localTimes(lead), el("code", {}, command)))];
 }
 
 const isWarning = (problem) => problem.severity === "warning";
