@@ -110,6 +110,8 @@ type TransferResult struct {
 	To          string `json:"to"`
 	// Took is the time from the request to the hand-over.
 	Took float64 `json:"took_seconds"`
+	// Warnings say what the move has cost.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // DrainRequest sets or clears a node's drain flag.

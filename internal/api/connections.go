@@ -35,4 +35,8 @@ type DrainProgress struct {
 	// finished or are reset.
 	Owns bool `json:"owns"`
 	Busy bool `json:"busy"`
+	// Undrained counts the connections that planned moves have reset only because draining was off, since the
+	// daemon started. Resetting is true until it includes the last move.
+	Undrained uint64 `json:"undrained,omitempty"`
+	Resetting bool   `json:"resetting,omitempty"`
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -29,14 +30,8 @@ With "ownership separate" each group has its own owner; choose the group with --
 			if len(args) == 1 {
 				in.Node = args[0]
 			}
-			return call(cmd, g, api.PathTransfer, in, func(r api.TransferResult) string {
-				if r.From == r.To {
-					return r.To + " is already the owner; nothing was moved"
-				}
-				if r.Unconfirmed {
-					return r.To + " is now the owner\n" + api.UnconfirmedMove
-				}
-				return fmt.Sprintf("moved from %s to %s; handing over took %s", r.From, r.To, seconds(r.Took))
+			return list(cmd, g, api.PathTransfer, in, func(w io.Writer, r api.TransferResult) {
+				doneWithWarnings(cmd)(w, api.Done{Message: transferText(r), Warnings: r.Warnings})
 			})
 		},
 	}
@@ -44,6 +39,16 @@ With "ownership separate" each group has its own owner; choose the group with --
 	groupFlag(c, &in.Group)
 	g.jsonFlag(c)
 	return c
+}
+
+func transferText(r api.TransferResult) string {
+	switch {
+	case r.From == r.To:
+		return r.To + " is already the owner; nothing was moved"
+	case r.Unconfirmed:
+		return r.To + " is now the owner\n" + api.UnconfirmedMove
+	}
+	return fmt.Sprintf("moved from %s to %s; handing over took %s", r.From, r.To, seconds(r.Took))
 }
 
 func drillCommand(g *globals) *cobra.Command {

@@ -48,6 +48,35 @@ func TestDrainOfBothStandbysLeadsToAPair(t *testing.T) {
 	})
 }
 
+func TestMoveThatResetsConnectionsNamesTheSetting(t *testing.T) {
+	operate(t, func(o operator) {
+		all := o.Start(oneAddress, oneAddress)
+		// move runs a command on the standby while the owner has connections, and returns its warnings.
+		move := func(line string, connections int) string {
+			o.AwaitHealthy(all...)
+			owner, standby := all[0], all[1]
+			if o.Owner(dt.VIP) == standby {
+				owner, standby = standby, owner
+			}
+			for range connections {
+				defer owner.Connect(dt.VIP)()
+			}
+			r := try(standby, strings.ReplaceAll(line, "OWNER", owner.Name))
+			o.must(r.is(0))
+			o.run(standby, "undrain "+owner.Name)
+			return r.stderr
+		}
+		var said string
+		for _, line := range []string{"transfer", "drain OWNER", "drain OWNER --wait"} {
+			said = move(line, 2)
+			o.must(containsAll(said, "draining is off", "connections (2)"))
+			o.lacks(move(line, 0)+move(line+" --drain-connections 0", 2), "draining is off")
+		}
+		o.paste(all[0], said, "set --drain")
+		o.lacks(move("transfer", 2)+move("drain OWNER --wait", 2), "draining is off")
+	})
+}
+
 func TestNodeThatHasLeftIsToldToReset(t *testing.T) {
 	operate(t, func(o operator) {
 		_, _, n3 := o.startThree(oneAddress)

@@ -34,6 +34,9 @@ func (s *Service) Depart(group, to string, fault bool) (done func(moved bool)) {
 		d.until[a.Addr()] = 0
 		if at, err := links.siteOf(a); err == nil && resets {
 			d.staying[a.Addr()] = at
+			if isOff := a.Drain == 0 && !overridden && !fault; isOff {
+				d.undrained = append(d.undrained, a.Addr())
+			}
 		}
 		if limit(a) > 0 && !fault {
 			draining = append(draining, a)

@@ -135,6 +135,7 @@ func (d *drain) step() (pause time.Duration, more bool) {
 		finished := max(d.open-len(p.open)-tcpconn.Count(p.reset, isEstablished), 0)
 		d.open, d.finished, d.reset = len(p.open), d.finished+finished, d.reset+ended.reset
 		d.count(finished, ended.reset, 0)
+		d.countUndrained(ended)
 	}
 	drained := slices.DeleteFunc(slices.Collect(maps.Keys(d.routes)), func(ip netip.Addr) bool { return p.draining[ip] })
 	changed := d.shown.Draining != d.open
@@ -146,7 +147,7 @@ func (d *drain) step() (pause time.Duration, more bool) {
 		maps.DeleteFunc(d.until, func(ip netip.Addr, _ time.Duration) bool { return !p.draining[ip] })
 		maps.DeleteFunc(d.routes, func(ip netip.Addr, _ route) bool { return !p.draining[ip] })
 		maps.DeleteFunc(d.staying, func(ip netip.Addr, _ site) bool { return !p.draining[ip] })
-		d.resetUntil = nil
+		d.resetUntil, d.undrained = nil, nil
 	})
 	if len(local) > 0 || len(drained) > 0 {
 		time.Sleep(takeoverPause)
@@ -161,6 +162,17 @@ func (d *drain) step() (pause time.Duration, more bool) {
 		return 0, len(p.draining) > 0
 	}
 	return min(list.pause(drainPoll), silenceLimit/3, p.next-d.cfg.Now()), len(p.draining) > 0
+}
+
+// countUndrained counts the resets that a setting would have avoided.
+func (d *drain) countUndrained(e ending) {
+	if len(d.undrained) == 0 {
+		return
+	}
+	n := tcpconn.Count(e.others, func(c tcpconn.Conn) bool { return isEstablished(c) && slices.Contains(d.undrained, c.Local.Addr()) })
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.undrainedTotal += uint64(n)
 }
 
 // clearForStop resets the connections when the addresses have returned during the stop of a service. nginx would

@@ -42,6 +42,8 @@ type departure struct {
 	shown      api.Connections // Draining and Until
 	// byDefault means that no operator has asked for the draining.
 	byDefault bool
+	// undrained has the addresses that could drain, but for which draining is off, until their resets are counted.
+	undrained []netip.Addr
 }
 
 // stopWithin returns how long a stopping daemon lets the connections drain.
@@ -214,6 +216,7 @@ func (r *relays) progress(group string) (p api.DrainProgress) {
 			continue
 		}
 		p.Busy, p.Draining = true, p.Draining+g.out.shown.Draining
+		p.Resetting = p.Resetting || len(g.out.undrained) > 0
 		if g.out.shown.Until.After(p.Until) {
 			p.Until = g.out.shown.Until
 		}

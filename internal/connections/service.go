@@ -68,6 +68,8 @@ type Service struct {
 	totals  api.Connections
 	stopBy  time.Duration // when draining must end because the daemon stops, or 0
 	leaveBy time.Duration // the same while the node leaves the cluster, or never
+	// undrainedTotal is api.DrainProgress.Undrained.
+	undrainedTotal uint64
 }
 
 // New returns a Service. It starts nothing; call Run.
@@ -163,6 +165,7 @@ func (s *Service) statusOf(group string) api.DrainProgress {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p.Finished, p.Reset, p.Tickled = s.totals.Finished, s.totals.Reset, s.totals.Tickled
+	p.Undrained = s.undrainedTotal
 	return p
 }
 

@@ -64,6 +64,32 @@ func TestHistoryCountsResetsApartFromTickles(t *testing.T) {
 	}
 }
 
+func TestOnlyResetsThatTheSettingAvoidsCountAsUndrained(t *testing.T) {
+	for name, tc := range map[string]struct {
+		instance   config.Instance
+		nft, fault bool
+		want       uint64
+	}{
+		"draining is off":        {want: 3},
+		"the time is over":       {instance: draining},
+		"the owner has a fault":  {fault: true},
+		"the guard cannot drain": {nft: true},
+		"VRRP cannot drain":      {instance: config.Instance{VRRP: new(config.VRRP)}},
+	} {
+		inWorld(t, tc.instance, func(w *world) {
+			w.a.do(func() { w.a.nft = tc.nft })
+			w.a.serve(3)
+			done := w.a.service.Depart(testGroup, "b", tc.fault)
+			w.a.own(false)
+			done(true)
+			w.b.own(true)
+			expect(w, name+": resetting", w.a.service.Progress("").Resetting, tc.want > 0)
+			time.Sleep(time.Hour)
+			expect(w, name+": undrained", w.a.service.Progress("").Undrained, tc.want)
+		})
+	}
+}
+
 func TestWalksOfALargeConntrackTableTakeUnderOnePercent(t *testing.T) {
 	inWorld(t, config.Instance{TickleConnections: true}, func(w *world) {
 		const walk, window = 40 * time.Millisecond, 10 * time.Minute

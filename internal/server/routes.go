@@ -69,20 +69,21 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 		}
 		in.Group = t.named()
 		api.Progress(ctx, "asking the owner to hand over to %s", cmp.Or(in.Node, "the best other node"))
+		resetWarnings := srv.watchResets(ctx, srv.leaderName(t))
 		moved, err := inGroup(ctx, srv, t, api.PathTransfer, in, srv.transfer)
 		if err != nil {
 			return moved, err
 		}
 		api.Progress(ctx, "waiting until %s owns the addresses", moved.To)
 		if err = srv.ownsSoon(ctx, t, moved.To); err == nil {
-			moved.Unconfirmed = !srv.AwaitProvider(ctx)
+			moved.Unconfirmed, moved.Warnings = !srv.AwaitProvider(ctx), resetWarnings()
 		}
 		return moved, err
 	})
 	api.HandlePeer(node, api.PathRotate, srv.beginRotation)
 	api.Handle(control, api.PathRotate, srv.rotateSecret)
 	api.HandlePeer(node, api.PathDrain, asLeader(srv, srv.drain))
-	api.Handle(control, api.PathDrain, srv.drainWithLimit)
+	api.Handle(control, api.PathDrain, srv.drainAndWarn)
 	srv.connectionRoutes(node, control)
 	srv.settingsRoutes(node, control)
 	leaderDoes(srv, node, control, api.PathTrack, srv.track)

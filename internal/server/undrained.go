@@ -1,0 +1,67 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+// This file tells an operator of the connections that a move has reset because draining is off. The move does not depend
+// on it, so a node that does not answer only costs the warning.
+
+const (
+	// countWithin is how long the question may delay a move.
+	countWithin = 250 * time.Millisecond
+	// resetsWithin is how long a command waits for the resets of its move.
+	resetsWithin = 3 * time.Second
+	resetsPoll   = 10 * time.Millisecond
+)
+
+// drainAndWarn serves "raftvip drain" and "undrain".
+func (srv *Server) drainAndWarn(ctx context.Context, in api.DrainRequest) (api.Done, error) {
+	leads := func(t GroupView) bool { return srv.leaderName(t) == in.Node }
+	if moves := in.Drained && slices.ContainsFunc(srv.Daemon.Groups(), leads); !moves {
+		return srv.drainWithLimit(ctx, in)
+	}
+	resetWarnings := srv.watchResets(ctx, in.Node)
+	done, err := srv.drainWithLimit(ctx, in)
+	if err == nil {
+		done.Warnings = append(resetWarnings(), done.Warnings...)
+	}
+	return done, err
+}
+
+func (srv *Server) leaderName(t GroupView) string {
+	return srv.Node.Known().Nodes[t.Group.Standing().LeaderID].Name
+}
+
+// watchResets is called before a node hands over. Its result returns the warning, if there is one, after the move.
+func (srv *Server) watchResets(ctx context.Context, node string) (warnings func() []string) {
+	ask := func(ctx context.Context) (api.DrainProgress, error) {
+		return askNamed(ctx, srv, node, api.PathConnections, api.ConnectionsRequest{Node: node}, srv.drainProgress)
+	}
+	brief, cancel := context.WithTimeout(ctx, countWithin)
+	defer cancel()
+	before, err := ask(brief)
+	if err != nil {
+		return func() []string { return nil }
+	}
+	return func() []string {
+		ctx, cancel := context.WithTimeout(ctx, resetsWithin)
+		defer cancel()
+		after, err := ask(ctx)
+		for err == nil && after.Resetting && wait.Sleep(ctx, resetsPoll) == nil {
+			after, err = ask(ctx)
+		}
+		if err != nil || after.Undrained <= before.Undrained {
+			return nil
+		}
+		return []string{fmt.Sprintf("draining is off, so %s has reset its open connections (%d); "+
+			"unless the address selects a single writer, such as a database, let the next move drain them: raftvip set --drain 30s",
+			node, after.Undrained-before.Undrained)}
+	}
+}
