@@ -54,6 +54,8 @@ type recipe struct {
 	events func(common []recipeEvent) []recipeEvent
 	// servesLate means that the application passes its check some seconds before it serves.
 	servesLate bool
+	// pastesHints means that the judge pastes the hints after each step. That can repair a fault before the next step does.
+	pastesHints bool
 	// migrateFlags are added to "raftvip migrate" on both machines.
 	migrateFlags string
 	// short is a pattern of the events that CI runs.

@@ -75,6 +75,9 @@ func (s *site) runEvent(e recipeEvent, baseline map[string]observation) {
 		if err := seen.judge(step); err != nil {
 			s.t.Errorf("%s: %v", step.name, err)
 		}
+		if s.recipe.pastesHints {
+			s.pasteHints()
+		}
 	}
 }
 
@@ -126,6 +129,12 @@ func (p *statusPoller) leaveOut(m *netlab.Machine) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.off = m
+}
+
+func (p *statusPoller) isLeftOut(m *netlab.Machine) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.off == m
 }
 
 func (p *statusPoller) poll(ctx context.Context, machines []*netlab.Machine, began time.Time) (results []statusResult) {
