@@ -37,6 +37,10 @@ type webClient struct{ transport *http.Transport }
 
 func newWebClient(s *site) appClient {
 	startWebBackend(s.t, s.lab.Client(1))
+	return webClientOf(s)
+}
+
+func webClientOf(s *site) webClient {
 	dial := func(_ context.Context, network, address string) (net.Conn, error) {
 		return dialFromHost(s.lab.Client(0), network, address)
 	}
