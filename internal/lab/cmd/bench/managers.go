@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -27,6 +28,10 @@ type byRaftvip struct {
 	drainFor time.Duration
 	// sync is added to each fsync of the daemon.
 	sync time.Duration
+	// apart gives each machine a processor of its own.
+	apart bool
+	// older and binary are the name and the program of an older build, or empty.
+	older, binary string
 }
 
 // slowDisk is a drop-in for the unit. With --seccomp-bpf, strace stops the daemon at no other system call.
@@ -38,15 +43,23 @@ ExecStart=strace -D -f --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync -e in
 `
 
 func (r byRaftvip) name() string {
-	if r.three {
+	switch {
+	case r.three:
 		return servedThree
+	case r.apart:
+		return servedPair + processorEach
 	}
-	return servedPair
+	return cmp.Or(r.older, servedPair)
 }
 
 func (byRaftvip) ready() string { return "sleep 0.3; raftvip status --check" }
 
 func (r byRaftvip) start(ctx context.Context, _ *netlab.Lab, machines []*netlab.Machine) error {
+	if r.apart {
+		if _, err := setApart(machines); err != nil {
+			return err
+		}
+	}
 	args := fmt.Sprintf("--vip %v/24", serviceVIP)
 	if r.checksURL {
 		args += " --check " + checkedURL
@@ -130,6 +143,11 @@ type byKeepalived struct {
 	check  keepalivedCheck
 }
 
+// keepalivedApart tracks HAProxy's processes, on machines with a processor each.
+type keepalivedApart struct{ byKeepalived }
+
+func (k keepalivedApart) name() string { return k.byKeepalived.name() + processorEach }
+
 func (k byKeepalived) name() string {
 	if k.advert == sameDetection.Advert {
 		return servedTheirs
@@ -163,6 +181,26 @@ func (k byKeepalived) start(ctx context.Context, lab *netlab.Lab, machines []*ne
 			_, err = m.Must(ctx, "echo '"+file+"' >/etc/keepalived/keepalived.conf && systemctl restart keepalived")
 		} else if _, err = m.Must(ctx, nameHAProxy); err == nil {
 			_, err = lab.StartTrackingKeepalived(m.Host, file)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (k keepalivedApart) start(ctx context.Context, lab *netlab.Lab, machines []*netlab.Machine) error {
+	processors, err := setApart(machines)
+	if err != nil {
+		return err
+	}
+	for i, m := range machines {
+		if _, err := m.Must(ctx, nameHAProxy); err != nil {
+			return err
+		}
+		p, err := lab.StartTrackingKeepalived(m.Host, k.file(machines, i, ""))
+		if err == nil {
+			err = confine(ctx, p, processors[i])
 		}
 		if err != nil {
 			return err

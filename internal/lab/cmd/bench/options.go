@@ -96,7 +96,7 @@ func parseOptions(args []string, out io.Writer) (options, error) {
 	f.DurationVar(&o.idleFor, "idle", 10*time.Second, "over how long idle processor time is measured")
 	f.DurationVar(&o.lossFor, "loss", 20*time.Second, "how long each rate of packet loss lasts; 0 leaves only the power losses")
 	f.DurationVar(&o.linkFor, "link", 25*time.Second, "how long the owner's link is full")
-	f.StringVar(&o.older, "older", "", "also measure this `PROGRAM`, an older raftvip, in gaps, moves, loss, link, idle, groups, reaction, tables and interfaces")
+	f.StringVar(&o.older, "older", "", "also measure this `PROGRAM`, an older raftvip, in gaps, moves, loss, link, idle, groups, service, restart, reaction, tables and interfaces")
 	f.BoolVar(&o.headline, "headline", false, "only loss, a full link, the moves of a restart, 1 and 64 groups, and three idle nodes")
 	f.BoolVar(&o.manual, "manual", false, "measure what the manual quotes, in place of -sections")
 	f.StringVar(&o.publish, "publish", "", "measure nothing; write this JSON `REPORT` of -manual, or of the sections "+strings.Join(publishedAlone, ", ")+", into README.md and docs/performance.md")

@@ -94,6 +94,8 @@ func (r *report) dropOlder() {
 	r.Costs = slices.DeleteFunc(r.Costs, func(c cost) bool { return isOlder(c.Product) })
 	r.Tables = slices.DeleteFunc(r.Tables, func(t tablesRun) bool { return isOlder(t.Product) })
 	r.Interfaces = slices.DeleteFunc(r.Interfaces, func(f interfaceFigure) bool { return isOlder(f.Product) })
+	isOlderEvent := func(e *serviceEvent) bool { return isOlder(e.Product) }
+	r.Service, r.Restart = slices.DeleteFunc(r.Service, isOlderEvent), slices.DeleteFunc(r.Restart, isOlderEvent)
 	r.Reaction.Crashes = slices.DeleteFunc(r.Reaction.Crashes, func(c *crash) bool { return isOlder(c.Title) })
 }
 

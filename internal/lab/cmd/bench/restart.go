@@ -29,16 +29,25 @@ func (b *bench) restartSteps() []step {
 	var events serviceResults
 	add := func(by manager, open int) {
 		events = append(events, &serviceEvent{
-			by: by, Event: restartedWith(open), Open: open, command: restartHAProxy, trials: b.n, lasts: time.Duration(open) * tickleTime,
+			by: by, Event: restartedWith(open), Open: open, command: restartHAProxy, trials: b.n, lasts: max(200*time.Millisecond, time.Duration(open)*tickleTime),
 		})
 	}
 	for _, open := range []int{someConnections, manyConnections} {
 		add(byRaftvip{drainFor: shortDrain}, open)
 		if open == someConnections {
 			add(byRaftvip{drainFor: shortDrain, three: true}, open)
+			for _, p := range b.builds(0)[1:] {
+				add(byRaftvip{drainFor: shortDrain, older: p.Older, binary: p.Binary}, open)
+			}
 		}
 		if len(b.adverts) > 0 {
 			add(byKeepalived{sameDetection.Advert, processEvents}, open)
+		}
+	}
+	for _, open := range []int{0, someConnections} {
+		add(byRaftvip{drainFor: shortDrain, apart: true}, open)
+		if len(b.adverts) > 0 {
+			add(keepalivedApart{byKeepalived{sameDetection.Advert, processEvents}}, open)
 		}
 	}
 	b.rep.Restart = restartResults(events)

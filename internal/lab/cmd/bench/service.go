@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/lab/trial"
@@ -90,7 +91,7 @@ func (b *bench) serviceSteps() []step {
 		{Event: "its machine shuts down", command: "systemctl --no-block poweroff", trials: few, lasts: 2 * time.Second, final: true},
 		{Event: "keeps running, and the standby shuts down", command: "systemctl --no-block poweroff", trials: few, lasts: 2 * time.Second, final: true, standby: true},
 	}
-	events = append(events, stuckEvents(b.n, len(b.adverts) > 0)...)
+	events = append(events, stuckEvents(b.n, len(b.adverts) > 0, b.builds(0)[1:])...)
 	events = append(events, serviceResults{
 		{Event: "crashes every 2 s for a minute", command: loop, trials: 1},
 		{Event: paused, trials: 10, lasts: 3 * time.Second, pauses: true},
@@ -150,7 +151,9 @@ func (e *serviceEvent) takes() time.Duration {
 	return e.lasts + time.Second + time.Duration(e.Open)*150*time.Microsecond
 }
 
-func (e *serviceEvent) ours() bool { return e.Product == servedPair || e.Product == servedThree }
+func (e *serviceEvent) ours() bool {
+	return strings.HasPrefix(e.Product, servedPair) || e.Product == servedThree
+}
 
 func (e *serviceEvent) gapText() string {
 	switch text := pair(trial.Summarize(e.Gaps)); e.Stayed {

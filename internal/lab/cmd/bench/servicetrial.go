@@ -43,7 +43,8 @@ func withServedMachines(ctx context.Context, binary string, by manager, f func(*
 
 // tryEvents runs the trials of events that share their machines.
 func (b *bench) tryEvents(ctx context.Context, events serviceResults, trials func(*serviceEvent) int) error {
-	return withServedMachines(ctx, b.binary, events[0].by, func(lab *netlab.Lab, machines []*netlab.Machine) error {
+	ours, _ := events[0].by.(byRaftvip)
+	return withServedMachines(ctx, cmp.Or(ours.binary, b.binary), events[0].by, func(lab *netlab.Lab, machines []*netlab.Machine) error {
 		for _, e := range events {
 			b.plan.note("%s: %s", e.Product, e.Event)
 			for range trials(e) {

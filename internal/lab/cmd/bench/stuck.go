@@ -1,6 +1,10 @@
 package main
 
-import "time"
+import (
+	"time"
+
+	"github.com/raftvip/raftvip/internal/lab/trial"
+)
 
 // This file has the faults in which HAProxy runs, and serves nobody.
 
@@ -14,7 +18,7 @@ const (
 const slowClient = 10 * time.Millisecond
 
 // stuckEvents last until the trial mends them. Those that the README quotes have all trials.
-func stuckEvents(trials int, withTheirs bool) serviceResults {
+func stuckEvents(trials int, withTheirs bool, olderBuilds []trial.Raftvip) serviceResults {
 	few := max(1, trials/4)
 	hang := func(e serviceEvent) *serviceEvent {
 		e.command, e.mend = "systemctl kill --signal STOP haproxy", "systemctl kill --signal CONT haproxy"
@@ -31,6 +35,9 @@ func stuckEvents(trials int, withTheirs bool) serviceResults {
 		hang(serviceEvent{Event: hung, trials: trials}),
 		hang(serviceEvent{by: byRaftvip{three: true}, Event: hung, trials: trials}),
 		reject(serviceEvent{Event: rejects + ", with --check", trials: few, by: byRaftvip{checksURL: true}}),
+	}
+	for _, p := range olderBuilds {
+		events = append(events, hang(serviceEvent{by: byRaftvip{older: p.Older, binary: p.Binary}, Event: hung, trials: trials}))
 	}
 	if !withTheirs {
 		return events

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
@@ -95,20 +94,8 @@ type smallHost struct {
 }
 
 func newSmallHost(tables netlab.Tables) (smallHost, error) {
-	h := smallHost{tables: tables}
-	var allowed unix.CPUSet
-	if err := unix.SchedGetaffinity(0, &allowed); err != nil {
-		return h, err
-	}
-	for cpu := 0; len(h.processors) < allowed.Count(); cpu++ {
-		if allowed.IsSet(cpu) {
-			h.processors = append(h.processors, cpu)
-		}
-	}
-	if len(h.processors) < 2 {
-		return h, errors.New("each of the two machines needs a processor of its own")
-	}
-	return h, nil
+	processors, err := twoProcessors()
+	return smallHost{tables: tables, processors: processors}, err
 }
 
 // behindProxy moves the tracked HAProxy to the node's own address, and starts an untracked one for the clients.
