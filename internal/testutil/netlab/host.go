@@ -44,7 +44,7 @@ func (l *Lab) newHost(name string, num int) (*Host, error) {
 		}
 		h.ns = ns
 		if l.minimal {
-			return nil // all settings are for IPv6
+			return nil // it has no IPv6, and works with the inherited IPv4 settings
 		}
 		s := hostSysctls
 		if name == "switch" {
