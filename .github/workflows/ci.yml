@@ -1,4 +1,5 @@
-# The stages of .ci/run, each on a machine of its own.
+# The stages of .ci/run, each on a machine of its own. Every job has the Go of go.mod, which also builds a release.
+# setup-go hashes files for its cache key, and only the first job saves a key. bin/cache-key gives each stage its own.
 name: ci
 on:
   push:
@@ -14,22 +15,32 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        command: [.ci/run lint, .ci/run unit, .ci/run race]
+        stage: [lint, unit, race]
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0} # the compatibility checks read old commits
+      - run: mkdir -p bin && echo ${{ matrix.stage }} >bin/cache-key
       - uses: actions/setup-go@v6
-        with: {go-version-file: go.mod}
-      - run: ${{ matrix.command }}
+        with:
+          go-version-file: go.mod
+          cache-dependency-path: |
+            go.sum
+            bin/cache-key
+      - run: .ci/run ${{ matrix.stage }}
 
-  # The newest patch release of Go has its security fixes, and builds what is published.
+  # This also fails if that Go lacks a security fix. Raise the toolchain in go.mod then.
   vuln:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v5
+      - run: mkdir -p bin && echo vuln >bin/cache-key
       - uses: actions/setup-go@v6
-        with: {go-version: "1.26", check-latest: true}
+        with:
+          go-version-file: go.mod
+          cache-dependency-path: |
+            go.sum
+            bin/cache-key
       - run: make vuln
 
   # These stages need root, Debian's programs, network namespaces and cgroups.
@@ -48,8 +59,13 @@ jobs:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0} # the upgrade tests build the previous release
       - run: git config --global --add safe.directory "$PWD"
+      - run: mkdir -p bin && echo ${{ matrix.stage }} >bin/cache-key
       - uses: actions/setup-go@v6
-        with: {go-version-file: go.mod}
+        with:
+          go-version-file: go.mod
+          cache-dependency-path: |
+            go.sum
+            bin/cache-key
       - uses: mamba-org/setup-micromamba@v2
         if: matrix.stage != 'simulations'
       # The demo also runs without root, and Ubuntu's kernel refuses that by default.

@@ -36,11 +36,7 @@ jobs:
         with: {fetch-depth: 0} # some parts build the previous release
       - run: git config --global --add safe.directory "$PWD"
       - uses: actions/setup-go@v6
-        if: matrix.part != 'vuln'
         with: {go-version-file: go.mod}
-      - uses: actions/setup-go@v6
-        if: matrix.part == 'vuln' # it judges the Go that builds a release
-        with: {go-version: "1.26", check-latest: true}
       - uses: mamba-org/setup-micromamba@v2
       - run: make setup FOR=nightly
       - run: .ci/nightly ${{ matrix.part }}

@@ -17,7 +17,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
-        with: {go-version: "1.26", check-latest: true, cache: false} # go.mod's own Go lacks later security fixes
+        with: {go-version-file: go.mod, cache: false} # the Go that ran the tests
       - run: .ci/release "$GITHUB_REF_NAME"
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --prerelease="$PRERELEASE" --notes-file bin/notes.md bin/dist/*
         env:
