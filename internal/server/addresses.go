@@ -1,13 +1,11 @@
 package server
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -244,25 +242,11 @@ func probe(ctx context.Context, host Host, links []vip.Link, a state.Address, fo
 	case err != nil:
 		return "", state.Refuse(state.CodeBadRequest, "repeat with --force to add it without this check",
 			"cannot check whether %s is in use on the network: %s", a.Prefix.Addr(), err)
-	case found && !answersAll(ctx, host, link, a.Prefix.Addr(), mac):
+	case found && !networkHasAnswered(ctx, host, links, link, a.Prefix.Addr(), mac):
 		return "", state.Refuse(state.CodeAddressInUse, inUseHint,
 			"address %s is already on another machine: %s answers for it on %s", a.Prefix.Addr(), mac, link)
 	}
 	return link, nil
-}
-
-// answersAll reports whether the machine that has answered for an address does so for three scattered others. It is
-// then the network itself, and its answer says nothing.
-func answersAll(ctx context.Context, host Host, link string, ip netip.Addr, mac net.HardwareAddr) bool {
-	for _, bits := range []byte{0x2b, 0x55, 0x66} {
-		raw := ip.AsSlice()
-		raw[len(raw)-1] ^= bits
-		other, _ := netip.AddrFromSlice(raw)
-		if from, found, err := host.ProbeConflict(ctx, link, other); err != nil || !found || !bytes.Equal(from, mac) {
-			return false
-		}
-	}
-	return true
 }
 
 // What to do about an address that another machine has: in a cluster, and at init.

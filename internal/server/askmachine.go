@@ -59,11 +59,19 @@ func (Linux) AskMachine(ctx context.Context, link vip.Link, mac net.HardwareAddr
 		case err != nil:
 			return false, fmt.Errorf("receive on %s: %w", link.Name, err)
 		}
-		if from, claims := neighbor.Claimant(buf[:n], addr); claims && bytes.Equal(from, mac) {
+		if from, claims := neighbor.Claimant(buf[:n], addr); claims && bytes.Equal(from, mac) && !repliesToAnnouncement(buf[:n], addr) {
 			return true, nil
 		}
 	}
 	return false, context.Cause(ctx)
+}
+
+// repliesToAnnouncement reports whether a frame that claims addr is a unicast to a machine with that same address.
+// The proxy ARP of Linux sends one up to 0.8 s after each announcement, so it can arrive just after a probe.
+func repliesToAnnouncement(frame []byte, addr netip.Addr) bool {
+	const arpTarget = neighbor.EtherLen + 24
+	isUnicast := frame[0]&1 == 0
+	return addr.Is4() && isUnicast && bytes.HasPrefix(frame[arpTarget:], addr.AsSlice())
 }
 
 // sentBy returns a filter that keeps the clients' traffic out of the socket. The last four bytes of the sender are enough for that.

@@ -92,27 +92,35 @@ func (c *ConflictDetector) probeNext(ctx context.Context) bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		s.prolong(boottime.Now(), time.Now()) // the listener hears the answer only on the owner
+		wait.Notify(c.suspected)
 	}
 	return true
 }
 
 // stillAnswers also probes on a standby, because the next owner has not heard the claim.
 func (c *ConflictDetector) stillAnswers(ctx context.Context, by claimant, linkName string) bool {
-	links := c.links(false)
-	at := slices.IndexFunc(links, func(l vip.Link) bool { return l.Name == linkName })
+	link, found := linkNamed(c.links(false), linkName)
 	mac, err := net.ParseMAC(by.mac)
-	if at < 0 || err != nil {
+	if !found || err != nil {
 		return false
 	}
-	vrrpMayServe := c.hybrid(by.addr) && !c.serves(links[at].Index, by.addr)
+	vrrpMayServe := c.hybrid(by.addr) && !c.serves(link.Index, by.addr)
 	if vrrpMayServe || !c.isVirtual(by.addr) || c.member(by.mac) != "" {
 		return false
 	}
-	answers, err := c.host.AskMachine(ctx, links[at], mac, c.probeSource(links[at], by.addr), by.addr)
+	answers, err := c.host.AskMachine(ctx, link, mac, c.probeSource(link, by.addr), by.addr)
 	if err != nil {
 		c.log.Debug("cannot probe a machine that has claimed an address", "vip", by.addr, "mac", by.mac, "error", err)
 	}
 	return answers
+}
+
+func linkNamed(links []vip.Link, name string) (_ vip.Link, found bool) {
+	at := slices.IndexFunc(links, func(l vip.Link) bool { return l.Name == name })
+	if at < 0 {
+		return vip.Link{}, false
+	}
+	return links[at], true
 }
 
 // probeSource returns the sender of a probe for addr. IPv6 needs one, or the answer would go to all clients. An ARP probe has none.

@@ -104,7 +104,7 @@ func (srv *Server) networkHidesOwner(ctx context.Context, link string, ip netip.
 	if mac == nil {
 		return filtersARP(srv.tiebreak())
 	}
-	return answersAll(ctx, srv.Host, link, ip, mac)
+	return networkHasAnswered(ctx, srv.Host, srv.Links.Current(), link, ip, mac)
 }
 
 // resolvesNeighbours reports whether ARP and NDP work on a link, unlike on a tunnel or the loopback.
