@@ -191,7 +191,7 @@ func (v *VMACs) prepare(key placement.VirtualMAC, w vmacRequest) (string, error)
 		if err != nil {
 			return "", fmt.Errorf("virtual MAC address %s on %s: %w", key.Address, key.Base, err)
 		}
-		made, err := vmac.Open(base, vmac.Spec{Names: w.names, Address: address, Use: "virtual MAC address", Down: true})
+		made, err := vmac.Open(base, vmac.Spec{Names: w.names, Address: address, Use: "virtual MAC address", Down: true}, v.log)
 		if err != nil {
 			return "", err
 		}

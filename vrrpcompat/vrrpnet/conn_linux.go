@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"sync"
@@ -43,7 +44,7 @@ func Open(o Options) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, v, err := open(o, nil)
+	c, v, err := open(o, nil, slog.New(slog.DiscardHandler))
 	if err != nil && v != nil {
 		err = errors.Join(err, v.Close())
 	}
@@ -53,7 +54,7 @@ func Open(o Options) (*Conn, error) {
 // open is Open with the virtual MAC interface of an earlier Conn. It reuses that interface, with
 // its addresses, if it is still correct, and otherwise closes it. It returns the interface even
 // after an error, if it still exists.
-func open(o Options, kept *vmac.Interface) (*Conn, *vmac.Interface, error) {
+func open(o Options, kept *vmac.Interface, log *slog.Logger) (*Conn, *vmac.Interface, error) {
 	at, err := o.locate()
 	if err != nil {
 		err = fmt.Errorf("open virtual router %d: %w", o.VRID, err)
@@ -75,7 +76,7 @@ func open(o Options, kept *vmac.Interface) (*Conn, *vmac.Interface, error) {
 			kept = nil
 		}
 		if c.vmac = kept; kept == nil && err == nil {
-			c.vmac, err = vmac.Open(at.base, o.vmac())
+			c.vmac, err = vmac.Open(at.base, o.vmac(), log)
 		}
 	}
 	if err == nil {

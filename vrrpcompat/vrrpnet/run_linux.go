@@ -149,7 +149,7 @@ func (r *Router) maintainConn(ctx context.Context, tasks *sync.WaitGroup) (kept 
 			// Any other error means that the query failed, so retry it.
 		}
 		if conn == nil && ctx.Err() == nil {
-			if conn, kept, err = open(r.options(), kept); err == nil {
+			if conn, kept, err = open(r.options(), kept, r.logger()); err == nil {
 				if !r.install(conn) {
 					conn.closeSockets()
 					return kept
@@ -178,6 +178,12 @@ func (r *Router) maintainConn(ctx context.Context, tasks *sync.WaitGroup) (kept 
 			}
 		}
 	}
+}
+
+func (r *Router) logger() *slog.Logger {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.log
 }
 
 // install has the router use a Conn, unless it has ended.

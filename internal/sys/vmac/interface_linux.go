@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"strings"
 
@@ -70,7 +71,7 @@ type Interface struct {
 
 // Open makes the interface on the base and sets it up, after removing what a crash left
 // of it, virtual addresses included. The interface keeps its kernel settings until Close.
-func Open(base netlink.Link, s Spec) (i *Interface, err error) {
+func Open(base netlink.Link, s Spec, log *slog.Logger) (i *Interface, err error) {
 	on := base.Attrs().Name
 	i = &Interface{spec: s, base: base, lock: -1}
 	defer func() {
@@ -87,7 +88,7 @@ func Open(base netlink.Link, s Spec) (i *Interface, err error) {
 	if err != nil {
 		return i, err
 	}
-	if err := narrowReversePath(); err != nil {
+	if err := narrowReversePath(log); err != nil {
 		return i, err
 	}
 	if err := held.acquire(baseSettings(on)); err != nil {
@@ -120,7 +121,7 @@ func Open(base netlink.Link, s Spec) (i *Interface, err error) {
 	if err := applyOwnSettings(name); err != nil {
 		return i, err
 	}
-	i.stopKeeping, err = keepSettings(link)
+	i.stopKeeping, err = keepSettings(link, log)
 	if err != nil {
 		return i, fmt.Errorf("watch the settings of %s: %w", name, err)
 	}

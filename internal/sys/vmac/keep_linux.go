@@ -3,6 +3,7 @@ package vmac
 import (
 	"context"
 	"encoding/binary"
+	"log/slog"
 	"sync"
 	"syscall"
 	"time"
@@ -27,7 +28,7 @@ const (
 )
 
 // keepSettings restores the settings of the interface until stop is called.
-func keepSettings(link netlink.Link) (stop func(), err error) {
+func keepSettings(link netlink.Link, log *slog.Logger) (stop func(), err error) {
 	events, err := nlwatch.Subscribe(unix.RTNLGRP_IPV4_NETCONF)
 	if err != nil {
 		return nil, err
@@ -54,7 +55,7 @@ func keepSettings(link netlink.Link) (stop func(), err error) {
 				pause = min(2*pause, longestLook)
 			}
 			// Open has written the same settings, so only the removal of the interface is expected here. doctor reads the result.
-			_ = restoreSettings(link, pause >= settledLook)
+			_ = restoreSettings(link, pause >= settledLook, log)
 		}
 	})
 	return func() { cancel(); tasks.Wait() }, nil
@@ -84,13 +85,13 @@ func concerns(m syscall.NetlinkMessage, index int) bool {
 }
 
 // restoreSettings leaves another program's interface alone that has taken the name or the index.
-func restoreSettings(made netlink.Link, settled bool) error {
+func restoreSettings(made netlink.Link, settled bool, log *slog.Logger) error {
 	now, err := netlink.LinkByIndex(made.Attrs().Index)
 	if err != nil || !Ours(now) {
 		return err
 	}
 	if settled {
-		if err := narrowReversePath(); err != nil {
+		if err := narrowReversePath(log); err != nil {
 			return err
 		}
 	}

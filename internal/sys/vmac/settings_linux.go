@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/raftvip/raftvip/internal/sys/sysctl"
 )
 
 // sysctlDir is where the kernel's network settings are.
@@ -170,7 +173,8 @@ var reversePathMu sync.Mutex
 // kernel applies the larger of "all" and the interface's value (ip-sysctl). With "all" set, the
 // filter cannot be turned off, and a virtual MAC without an address would receive nothing. The
 // effective value of other and future interfaces is unchanged, so this is never undone.
-func narrowReversePath() error {
+// The value outlasts a later change of "all", so the log names the command that takes it back.
+func narrowReversePath(log *slog.Logger) error {
 	reversePathMu.Lock()
 	defer reversePathMu.Unlock()
 	const conf = sysctlDir + "ipv4/conf/"
@@ -195,6 +199,12 @@ func narrowReversePath() error {
 			names = append(names, e.Name())
 		}
 	}
+	undo := []string{"sysctl", "-w", sysctl.OfInterface("all", "rp_filter") + "=0"}
+	for _, name := range names { // before any write, because the kernel passes a new default on to some interfaces
+		if own, err := read(name); err == nil && own < all {
+			undo = append(undo, fmt.Sprintf("%s=%d", sysctl.OfInterface(name, "rp_filter"), own))
+		}
+	}
 	for _, name := range names {
 		own, err := read(name)
 		if err == nil && own < all {
@@ -207,5 +217,6 @@ func narrowReversePath() error {
 	if err := os.WriteFile(conf+"all/rp_filter", []byte("0"), 0); err != nil {
 		return fmt.Errorf("set rp_filter of all: %w", err)
 	}
+	log.Info("moved net.ipv4.conf.all.rp_filter to each interface, because it would silence a virtual MAC address", "value", all, "undo", strings.Join(undo, " "))
 	return nil
 }
