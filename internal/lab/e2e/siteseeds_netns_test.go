@@ -40,15 +40,7 @@ func runSites(t *testing.T, cases map[*siteKind][]siteCase) {
 	for _, k := range siteKinds {
 		due := slices.DeleteFunc(cases[k], func(c siteCase) bool { return !wanted.MatchString(k.name + ": " + c.String()) })
 		if len(due) > 0 {
-			t.Run(k.name, func(t *testing.T) { runWeek(t, k, due, tally, k.controls()...) })
+			t.Run(k.name, func(t *testing.T) { runWeek(t, k, due, tally, byKeepalived, byPrevious) })
 		}
 	}
-}
-
-// controls returns the managers that a site is compared with. Release 0.9.0 serves no client at redHatSite.
-func (k *siteKind) controls() []manager {
-	if k.isRedHat {
-		return []manager{byKeepalived}
-	}
-	return []manager{byKeepalived, byPrevious}
 }
