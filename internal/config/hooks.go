@@ -244,3 +244,19 @@ func (l *loader) checkHook(h *Hook) {
 	l.checkCommand(c)
 	l.adviseCommand(c)
 }
+
+// HooksOf returns the hooks of an instance, and those of its sync group.
+func (c *Config) HooksOf(in *Instance) []Hooks {
+	all := []Hooks{in.Hooks}
+	for _, g := range c.SyncGroups {
+		if g.Name == in.SyncGroup {
+			all = append(all, g.Hooks)
+		}
+	}
+	return all
+}
+
+// HasMasterHook reports whether an instance or its sync group has a command for MASTER.
+func (c *Config) HasMasterHook(in *Instance) bool {
+	return slices.ContainsFunc(c.HooksOf(in), func(h Hooks) bool { return h.Master != nil || h.Any != nil })
+}

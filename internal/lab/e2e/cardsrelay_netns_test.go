@@ -79,6 +79,6 @@ func TestCardsFlappingCableFailsOver(t *testing.T) {
 	}))
 	within(t, "the flapping", time.Since(began)-time.Duration(r.Succeeded)*interval, most, 0)
 	if owner := get[*netlab.Host](t)(s.Lab.Owner(vip4)); owner != s.b.Host {
-		t.Errorf("%s answers, want the standby", owner.Name)
+		t.Errorf("%s answers, want the standby", owner.Name())
 	}
 }

@@ -49,7 +49,7 @@ func DutiesOf(file *config.Config, instances []state.Instance) (d Duties) {
 			continue
 		}
 		checks := len(in.TrackScripts)+len(in.TrackProcesses)+len(in.TrackFiles)+len(in.TrackServices) > 0
-		hooks, masterHook := hooksOf(file, in)
+		hooks, masterHook := slices.ContainsFunc(file.HooksOf(in), hasStateHook), file.HasMasterHook(in)
 		routes := len(in.Routes)+len(in.Rules) > 0
 		if hasDuty := checks || hooks || routes; hasDuty && len(d.Instances) < keptDetails {
 			d.Instances = append(d.Instances, shared.Name)
@@ -69,18 +69,6 @@ func DutiesOf(file *config.Config, instances []state.Instance) (d Duties) {
 // MayStartServices reports whether a takeover tells a hook, or the reader of one of the file's FIFOs.
 func (d Duties) MayStartServices(file *config.Config) bool {
 	return d.MasterHook || len(file.FIFOs) > 0
-}
-
-// hooksOf reports whether an instance or its sync group has a command for any state, and for MASTER.
-func hooksOf(file *config.Config, in *config.Instance) (some, master bool) {
-	all := []config.Hooks{in.Hooks}
-	for _, g := range file.SyncGroups {
-		if g.Name == in.SyncGroup {
-			all = append(all, g.Hooks)
-		}
-	}
-	master = slices.ContainsFunc(all, func(h config.Hooks) bool { return h.Master != nil || h.Any != nil })
-	return slices.ContainsFunc(all, hasStateHook), master
 }
 
 func hasStateHook(h config.Hooks) bool {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/node/health"
 )
 
 // overriddenBy returns the first line of a file that wins over the setting, or "".
@@ -65,7 +64,8 @@ func CheckWarnings(c state.SetCommand, before state.Settings, file *config.Confi
 	}
 	for _, in := range file.Instances {
 		isHybrid := in.VRRP != nil && in.VRRP.Mode == config.VRRPHybrid
-		if isHybrid && health.DutiesOf(file, []state.Instance{{Name: in.Name}}).MayStartServices(file) {
+		mayStartServices := file.HasMasterHook(in) || len(file.FIFOs) > 0
+		if isHybrid && mayStartServices {
 			return []string{fmt.Sprintf("%s has vrrp hybrid and a master hook, so it takes %s from a VRRP peer while --check fails, and then waits up to a minute; "+
 				"if no hook starts the application, use --require in place of --check", node, in.Name)}
 		}
