@@ -65,6 +65,7 @@ func TestStatusPageFollowsAFailover(t *testing.T) {
 	b.shows("#timeline", "lb1 from", "lb2 from", "gap: ")
 	b.shows("#nodes", "silent")
 	b.shows("#banner.warn h1", "survives no further loss")
+	b.shows("#banner .step", "if that machine is lost, run: raftvip token create --replace lb1")
 	if dark := b.look("dark", "dark", 1100); dark == light {
 		t.Errorf("both schemes have the background %v", dark)
 	}

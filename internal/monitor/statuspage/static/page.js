@@ -307,7 +307,8 @@ function showHistory() {
 function hint({ fix }) {
   if (!fix) return [];
   const { words = "", lead, command } = latest.hints?.[fix] ?? { words: fix };
-  return [el("p", { class: "hint" }, "Hint: " + localTimes(words), command && el("span", { class: "step" }, localTimes(lead), el("code", {}, command)))];
+  const step = command && el("span", { class: "step" }, (words ? "" : "Hint: ") + localTimes(lead), el("code", {}, command));
+  return [el("p", { class: "hint" }, words && "Hint: " + localTimes(words), step)];
 }
 
 const isWarning = (problem) => problem.severity === "warning";
