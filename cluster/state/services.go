@@ -13,12 +13,15 @@ const (
 	MaxServices = 16
 )
 
-// serviceName leaves out backslashes and wildcards, and leaves room for the name of the tracking unit.
-var serviceName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.:@-]{0,199}$`)
+// maxServiceName leaves room for the name of the tracking unit. As a count in the pattern, it would cost each process memory.
+const maxServiceName = 200
+
+// serviceName leaves out backslashes and wildcards.
+var serviceName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.:@-]*$`)
 
 // CheckService returns an error unless name is that of a systemd service, without ".service".
 func CheckService(name string) error {
-	if !serviceName.MatchString(name) || name[len(name)-1] == '@' {
+	if len(name) > maxServiceName || !serviceName.MatchString(name) || name[len(name)-1] == '@' {
 		return fmt.Errorf("service %.80q: must be the name of a systemd service, such as haproxy or postgresql@15-main", name)
 	}
 	return nil

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"net/url"
@@ -136,12 +137,15 @@ func checkIfSet[T comparable](value T, check func(T) error) error {
 	return check(value)
 }
 
+// maxCloudWords is no count in the pattern, where it would cost each process memory.
+const maxCloudWords = 500
+
 // cloudWords leaves the names of providers open, so that a later version can add one.
-var cloudWords = regexp.MustCompile(`^[a-z][A-Za-z0-9_./: -]{0,499}$`)
+var cloudWords = regexp.MustCompile(`^[a-z][A-Za-z0-9_./: -]*$`)
 
 func checkCloud(words string) error {
-	if !cloudWords.MatchString(words) {
-		return errors.New("the cloud must be a provider and its arguments, with at most 500 letters, digits and _./:-")
+	if len(words) > maxCloudWords || !cloudWords.MatchString(words) {
+		return fmt.Errorf("the cloud must be a provider and its arguments, with at most %d letters, digits and _./:-", maxCloudWords)
 	}
 	return nil
 }
