@@ -13,6 +13,7 @@ func (s *Sender) transmitLocked(p *pair, message []byte, on via, now time.Durati
 	d, both := p.conn.(*dual)
 	if both && on&viaDatagram != 0 {
 		p.paths.datagram.send(now)
+		p.paths.unanswered.send(now)
 		p.datagrams.sent++
 		err = d.datagrams.Send(message)
 	}
@@ -113,7 +114,7 @@ func (s *Sender) useLocked(p *pair, conn Conn) {
 		p.conn.Close()
 	}
 	p.conn, p.outstanding, p.repeat, p.paths.stream = conn, nil, 0, path{}
-	p.paths.connected = s.o.Now()
+	p.paths.unanswered = tries{}
 	s.readers.Go(func() { s.read(p, conn, conn, viaStream) })
 	if d, ok := conn.(*dual); ok {
 		s.readers.Go(func() { s.read(p, conn, d.datagrams, viaDatagram) })

@@ -11,8 +11,6 @@ const (
 	lostAfter = 3
 	// checkEvery is how often datagrams are tried while they are not answered.
 	checkEvery = 2 * time.Second
-	// triedFor is how long datagrams are tried on a new connection before Path calls them unanswered.
-	triedFor = checkEvery + checkEvery/2
 	// recheckEvery is how often a node that leads nothing tries datagrams that were answered.
 	recheckEvery = time.Minute
 	// replaceAfter is how long the stream may stay unanswered, while datagrams are answered, before a
@@ -53,12 +51,28 @@ func (p path) silentFor(d, now time.Duration) bool { return p.waiting && now-p.s
 
 func (p path) unusedFor(d, now time.Duration) bool { return !p.used || now-p.sentAt >= d }
 
+// triesOfABlock is how many tries must fail before datagrams count as blocked. One proves nothing: the first
+// datagram of a connection can arrive before the other node has a socket for it.
+const triesOfABlock = 2
+
+// tries counts datagrams that were sent at least checkEvery apart, up to triesOfABlock.
+type tries struct {
+	count int
+	last  time.Duration
+}
+
+func (t *tries) send(now time.Duration) {
+	if isNewTry := t.count == 0 || now-t.last >= checkEvery; isNewTry && t.count < triesOfABlock {
+		t.count, t.last = t.count+1, now
+	}
+}
+
 // paths chooses how beats travel to one node. Datagrams are preferred, because a lost one does not
 // hold back the next.
 type paths struct {
 	stream, datagram path
-	// connected is when the connection was made.
-	connected time.Duration
+	// unanswered has the tries of datagrams on this connection since their last reply.
+	unanswered tries
 	// roundTrip follows the fastest recent reply. A slower one has probably met loss.
 	roundTrip time.Duration
 }
@@ -67,11 +81,17 @@ func (p paths) datagramsWork(now, interval time.Duration) bool {
 	return p.datagram.replied && !p.datagram.silentFor(lostAfter*interval, now)
 }
 
+// datagramsBlocked is only for reports. Beats use the stream as soon as datagramsWork is false.
+func (p paths) datagramsBlocked(now, interval time.Duration) bool {
+	return p.unanswered.count == triesOfABlock && now-p.unanswered.last > lostAfter*interval
+}
+
 func (p *paths) reply(on via) {
 	if on == viaStream {
 		p.stream.reply()
 	} else {
 		p.datagram.reply()
+		p.unanswered = tries{}
 	}
 }
 

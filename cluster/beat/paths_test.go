@@ -152,3 +152,43 @@ func TestQuickRepeatsEndForANodeThatIsGone(t *testing.T) {
 		}
 	})
 }
+
+// A node that leads nothing sends few datagrams, and its first can arrive before the other node has a socket for it.
+func TestOneLostDatagramDoesNotCountAsBlocked(t *testing.T) {
+	for blocked, want := range map[bool]string{false: "udp", true: "tcp"} {
+		runDual(t, time.Millisecond, func(l *dualLab) {
+			l.datagrams.loss.Store(100)
+			for began := l.now(); l.now()-began < 2*idleFor; time.Sleep(pace) {
+				l.sender.Warm("c", "c")
+				synctest.Wait()
+				if sent, _ := l.sender.Datagrams("c"); sent > 0 && !blocked {
+					l.datagrams.loss.Store(0)
+				}
+				if !blocked && l.sender.Path("c") == "tcp" {
+					t.Fatalf("Path = tcp %v after one lost datagram", l.now()-began)
+				}
+			}
+			if got := l.sender.Path("c"); got != want {
+				t.Errorf("with datagrams blocked: %t, Path = %q; want %q", blocked, got, want)
+			}
+		})
+	}
+}
+
+// The other node offers calls on the stream of a new connection, before any datagram is sent.
+func TestUntriedDatagramsDoNotCountAsBlocked(t *testing.T) {
+	run(t, func(t *testing.T) {
+		l := newLab(t)
+		defer l.end()
+		l.sender.o.Dial = func(context.Context, string, string) (Conn, error) {
+			stream, theirs := newWires(new(atomic.Bool))
+			datagrams, _ := newWires(new(atomic.Bool))
+			return WithDatagrams(stream, datagrams), theirs.Send(AppendAnswer(nil, Answer{Seq: callsOffered}))
+		}
+		l.sender.Warm("b", "b")
+		time.Sleep(pace)
+		if path := l.sender.Path("b"); path != "" {
+			t.Errorf("Path = %q before the first datagram; want none", path)
+		}
+	})
+}

@@ -18,12 +18,15 @@ func (s *Sender) Unreachable(node string) bool {
 func (s *Sender) Path(node string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch p := s.pairs[node]; {
-	case p == nil:
-	case p.paths.datagramsWork(s.o.Now(), s.interval()):
+	p, now := s.pairs[node], s.o.Now()
+	if p == nil {
+		return ""
+	}
+	switch _, hasDatagrams := p.conn.(*dual); {
+	case p.paths.datagramsWork(now, s.interval()):
 		return "udp"
-	case p.paths.datagram.used && s.o.Now()-p.paths.connected < triedFor: // a node that has just started may have missed the first
-	case p.paths.stream.replied && !p.paths.stream.silentFor(s.patience(), s.o.Now()):
+	case hasDatagrams && !p.paths.datagramsBlocked(now, s.interval()): // they are still being tried
+	case p.paths.stream.replied && !p.paths.stream.silentFor(s.patience(), now):
 		return "tcp"
 	}
 	return ""
