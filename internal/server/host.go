@@ -74,7 +74,7 @@ func (Linux) KeepalivedAtNextBoot(ctx context.Context, addrs []netip.Addr) []kee
 	if !systemctl.Booted() {
 		return nil
 	}
-	return keepalived.Services{Root: "/", Systemctl: systemctl.Run}.AtNextBoot(ctx, addrs)
+	return keepalived.Services{Root: "/"}.AtNextBoot(ctx, addrs)
 }
 
 func (Linux) KeepalivedDropIns() []string { return keepalived.BlockingDropIns("/") }

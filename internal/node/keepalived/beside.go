@@ -42,19 +42,27 @@ func Rival(running []Process, addresses []netip.Addr) (rival, doubt string) {
 
 // manages names an address that a file of the process has, or returns "".
 func (p Process) manages(file string, addresses []netip.Addr) (managed string, known bool) {
-	var c *config.Config
-	if p.Root == "" { // includes would be looked up outside a container
-		c, _ = config.Load(file, config.Options{ConfigID: p.ConfigID})
-	}
-	if c == nil {
+	if p.Root != "" { // includes would be looked up outside a container
 		return p.mentions(filepath.Join(p.Root, file), addresses)
 	}
-	for _, in := range c.Instances {
-		if i := slices.IndexFunc(in.Addresses, func(a config.Address) bool { return slices.Contains(addresses, a.Prefix.Addr()) }); i >= 0 {
-			return in.Addresses[i].Prefix.Addr().String(), true
-		}
+	outline := config.LoadOutline(file, config.Options{ConfigID: p.ConfigID})
+	if addr, found := firstShared(outline, addresses); found {
+		return addr.String(), true
+	}
+	if outline.Partial { // the process may have read a file that has been renamed since
+		return p.mentions(file, addresses)
 	}
 	return "", true
+}
+
+// firstShared returns an address that both a file and the cluster have.
+func firstShared(file config.Outline, addresses []netip.Addr) (netip.Addr, bool) {
+	for _, a := range file.Addresses {
+		if slices.Contains(addresses, a) {
+			return a, true
+		}
+	}
+	return netip.Addr{}, false
 }
 
 // mentions searches the text of a file for the addresses, and that of a directory of keepalived's own,

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/sys/systemctl"
 )
 
 // BlockingDropIn is the name of the drop-in with which "raftvip migrate" keeps a service from speaking VRRP.
@@ -24,17 +25,13 @@ var (
 	// packagedUnits are the services of keepalived's packages and of HAProxy Enterprise.
 	packagedUnits = []string{"keepalived.service", "hapee-extras-vrrp.service"}
 	commandLine   = regexp.MustCompile(`argv\[\]=(.*?) ; `)
-	assignment    = regexp.MustCompile(`(?m)^[ \t]*(\w+)=(.*)`)
-	// shownVariable matches one assignment in the property Environment, which quotes those with spaces.
-	shownVariable = regexp.MustCompile(`"(\w+)=([^"]*)"|(\w+)=(\S*)`)
 	blockedBy     = regexp.MustCompile(`(?m)^AssertPathExists=!(.*)`)
 )
 
 // Services finds the keepalived services of a machine that do not run.
 type Services struct {
 	// Root is where the machine's files are, which is "/" outside tests.
-	Root      string
-	Systemctl func(ctx context.Context, args ...string) (string, error)
+	Root string
 }
 
 // A Warning says what will happen, and what prevents it.
@@ -45,8 +42,6 @@ type unit struct {
 	name            string
 	enabled, active bool
 	command         string
-	variables       map[string]string
-	variableFiles   []string
 }
 
 // AtNextBoot warns of each stopped service that is enabled, and whose VRRP part will manage one of the addresses.
@@ -55,10 +50,10 @@ func (s Services) AtNextBoot(ctx context.Context, addresses []netip.Addr) (all [
 	if len(addresses) == 0 {
 		return nil
 	}
-	const properties = "--property=Id,UnitFileState,ActiveState,ExecStart,Environment,EnvironmentFiles"
-	shown, err := s.Systemctl(ctx, append([]string{"show", properties}, packagedUnits...)...)
+	const properties = "--property=Id,UnitFileState,ActiveState,ExecStart"
+	shown, err := systemctl.Run(ctx, append([]string{"show", properties}, packagedUnits...)...)
 	if err != nil {
-		return []Warning{{fmt.Sprintf("cannot find out whether keepalived starts at the next boot: %s", err), "run: systemctl is-enabled keepalived"}}
+		return []Warning{cannotTell("keepalived", err)}
 	}
 	for block := range strings.SplitSeq(shown, "\n\n") {
 		// After "migrate --keep-name" the name is raftvip's, and systemd shows raftvip's own.
@@ -67,16 +62,34 @@ func (s Services) AtNextBoot(ctx context.Context, addresses []netip.Addr) (all [
 		if !slices.Contains(packagedUnits, u.name) || !waitsForBoot || s.blocked(u.name) {
 			continue
 		}
-		if w, rivals := s.judge(u, addresses); rivals {
+		env, err := systemctl.Environment(ctx, u.name, "")
+		if err != nil {
+			all = append(all, cannotTell(u.name, err))
+		} else if w, rivals := s.judge(u.name, expand(u.command, env), addresses); rivals {
 			all = append(all, w)
 		}
 	}
 	return all
 }
 
+func cannotTell(unit string, err error) Warning {
+	return Warning{fmt.Sprintf("cannot find out what %s does at the next boot: %s", unit, err), "run: systemctl is-enabled " + unit}
+}
+
+// expand returns the words of a unit's command. env is as systemctl.Environment returns it.
+func expand(command string, env []string) []string {
+	return strings.Fields(os.Expand(command, func(name string) string {
+		for _, pair := range slices.Backward(env) {
+			if value, found := strings.CutPrefix(pair, name+"="); found {
+				return value
+			}
+		}
+		return ""
+	}))
+}
+
 // parseUnit reads what "systemctl show" prints for one unit.
-func parseUnit(block string) unit {
-	u := unit{variables: make(map[string]string)}
+func parseUnit(block string) (u unit) {
 	for line := range strings.SplitSeq(block, "\n") {
 		switch key, value, _ := strings.Cut(line, "="); key {
 		case "Id":
@@ -89,13 +102,6 @@ func parseUnit(block string) unit {
 			if m := commandLine.FindStringSubmatch(value); m != nil {
 				u.command = m[1]
 			}
-		case "Environment":
-			for _, m := range shownVariable.FindAllStringSubmatch(value, -1) {
-				u.variables[m[1]+m[3]] = m[2] + m[4]
-			}
-		case "EnvironmentFiles":
-			path, _, _ := strings.Cut(value, " (")
-			u.variableFiles = append(u.variableFiles, path)
 		}
 	}
 	return u
@@ -116,14 +122,7 @@ func (s Services) blocked(name string) bool {
 }
 
 // judge reports whether a unit's command will manage one of the addresses.
-func (s Services) judge(u unit, addresses []netip.Addr) (Warning, bool) {
-	for _, path := range u.variableFiles {
-		text, _ := os.ReadFile(filepath.Join(s.Root, path)) // the packages' files are optional
-		for _, m := range assignment.FindAllStringSubmatch(string(text), -1) {
-			u.variables[m[1]] = strings.Trim(strings.TrimSpace(m[2]), `"'`)
-		}
-	}
-	argv := strings.Fields(os.Expand(u.command, func(name string) string { return u.variables[name] }))
+func (s Services) judge(name string, argv []string, addresses []netip.Addr) (Warning, bool) {
 	if len(argv) == 0 {
 		return Warning{}, false
 	}
@@ -132,25 +131,22 @@ func (s Services) judge(u unit, addresses []netip.Addr) (Warning, bool) {
 		return Warning{}, false
 	}
 	p.findFile(argv[0], s.Root)
-	file := filepath.Join(s.Root, p.File)
-	managed, _ := p.manages(file, addresses)
-	text := fmt.Sprintf("%s is stopped but enabled, so after the next boot it manages %s (%s) beside raftvip", u.name, managed, p.File)
-	c, _ := config.Load(file, config.Options{ConfigID: p.ConfigID})
-	return Warning{text, remedy(u.name, p, c, addresses)}, managed != ""
+	file := config.LoadOutline(filepath.Join(s.Root, p.File), config.Options{ConfigID: p.ConfigID})
+	managed, found := firstShared(file, addresses)
+	text := fmt.Sprintf("%s is stopped but enabled, so after the next boot it manages %s (%s) beside raftvip", name, managed, p.File)
+	return Warning{text, remedy(name, p, file, addresses)}, found
 }
 
-// remedy keeps the rest of keepalived's work. c is nil if raftvip cannot load the file.
-func remedy(name string, p Process, c *config.Config, addresses []netip.Addr) string {
-	hasOthers := func(in *config.Instance) bool {
-		return slices.ContainsFunc(in.Addresses, func(a config.Address) bool { return !slices.Contains(addresses, a.Prefix.Addr()) })
+// remedy keeps the rest of keepalived's work.
+func remedy(name string, p Process, file config.Outline, addresses []netip.Addr) string {
+	fix := "run: systemctl disable " + name
+	if p.LVS && file.Balances {
+		fix = fmt.Sprintf("add --check to the options of %s, so that it runs only its virtual_server blocks", name)
 	}
-	switch {
-	case c != nil && slices.ContainsFunc(c.Instances, hasOthers):
-		return fmt.Sprintf("if keepalived must serve its other addresses, give it a file without those of the cluster; otherwise run: systemctl disable %s", name)
-	case c != nil && p.LVS && len(c.VirtualServers) > 0:
-		return fmt.Sprintf("add --check to the options of %s, so that it runs only its virtual_server blocks", name)
+	if hasOthers := slices.ContainsFunc(file.Addresses, func(a netip.Addr) bool { return !slices.Contains(addresses, a) }); hasOthers {
+		return "if keepalived must serve its other addresses, give it a file without those of the cluster; otherwise " + fix
 	}
-	return "run: systemctl disable " + name
+	return fix
 }
 
 // BlockingDropIns lists the drop-ins that "raftvip migrate" has written below a root.

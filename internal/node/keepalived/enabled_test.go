@@ -1,7 +1,6 @@
 package keepalived
 
 import (
-	"context"
 	"errors"
 	"net/netip"
 	"os"
@@ -11,6 +10,13 @@ import (
 
 	"github.com/raftvip/raftvip/internal/testutil"
 )
+
+// fakeSystemctl puts a systemctl first in PATH that shows some properties for units, and none for the manager.
+func fakeSystemctl(t *testing.T, properties string) {
+	dir := t.TempDir()
+	testutil.WriteFile(t, filepath.Join(dir, "systemctl"), "#!/bin/sh\n[ $# -eq 2 ] || cat <<'END'\n"+properties+"\nEND\n", 0o700)
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+}
 
 func TestAtNextBootWarnsOnlyOfAnUnblockedRival(t *testing.T) {
 	const (
@@ -25,6 +31,7 @@ func TestAtNextBootWarnsOnlyOfAnUnblockedRival(t *testing.T) {
 		blocks       = "[Unit]\nAssertPathExists=!/etc/raftvip/migrated.conf\n"
 		disable      = "run: systemctl disable keepalived.service"
 	)
+	refused := func(text string) string { return strings.Replace(text, "{\n", "{\n priorty 3\n", 1) }
 	type files = map[string]string
 	for name, c := range map[string]struct {
 		files    files
@@ -48,9 +55,23 @@ func TestAtNextBootWarnsOnlyOfAnUnblockedRival(t *testing.T) {
 		"blocked":               {files: files{file: ours, dropIn: blocks, "/etc/raftvip/migrated.conf": ""}},
 		"a drop-in alone":       {files: files{file: ours, dropIn: blocks}, fix: disable},
 		"a balancer by migrate": {files: files{file: ours + balancer, dropIn: "[Service]\nExecStart=\nExecStart=\"keepalived\" \"--check\"\n"}},
-		"a file that we refuse": {files: files{file: strings.Replace(ours, "{\n", "{\n priorty 3\n", 1)}, fix: disable},
+		"a file that we refuse": {files: files{file: refused(ours)}, fix: disable},
+		"a missing brace":       {files: files{file: strings.TrimSuffix(ours, "}\n")}, fix: disable},
+		"a refused include":     {files: files{file: "include conf.d/*.conf\n", "/etc/keepalived/conf.d/a.conf": refused(ours)}, fix: disable},
+
+		"only a backup":                 {files: files{file + ".bak": ours}},
+		"a backup beside a refused one": {files: files{file: refused(theirs), file + ".bak": ours}},
+		"a backup beside a balancer":    {files: files{file: balancer, file + ".bak": ours}},
+		"a balancer in a refused file":  {files: files{file: refused(theirs) + balancer}},
+		"a comment in a refused file":   {files: files{file: refused(theirs) + "# 192.0.2.10\n"}},
+		"refused, and also a balancer":  {files: files{file: refused(ours) + balancer}, fix: "add --check"},
+		"refused, with both addresses":  {files: files{file: refused(ours) + theirs}, fix: "give it a file without those of the cluster"},
+		"both addresses and a balancer": {files: files{file: ours + theirs + balancer}, fix: "otherwise add --check"},
+		"--check by a wildcard":         {files{file: ours + balancer, options: "DAEMON_ARGS=--check\n"}, "default/keepalived", "default/keep*", ""},
+		"--check on a second line":      {files: files{file: ours + balancer, options: "DAEMON_ARGS=\"-D \\\n --check\"\n"}},
 	} {
-		s := Services{Root: t.TempDir(), Systemctl: func(context.Context, ...string) (string, error) { return strings.Replace(debian, c.old, c.new, 1), nil }}
+		s := Services{Root: t.TempDir()}
+		fakeSystemctl(t, strings.ReplaceAll(strings.Replace(debian, c.old, c.new, 1), "EnvironmentFiles=", "EnvironmentFiles="+s.Root))
 		for path, text := range c.files {
 			path = filepath.Join(s.Root, path)
 			testutil.Must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))

@@ -116,6 +116,7 @@ func TestRivalIsFoundInEachKindOfInstallation(t *testing.T) {
 		"a container's include": {"keepalived", "/usr/sbin/keepalived", "etc/keepalived/conf.d/a.conf", good, true, "rival"},
 		"a refused file":        {"keepalived", "keepalived -f ROOT/k.conf", "k.conf", refused, false, "rival"},
 		"a longer address":      {"keepalived", "keepalived -f ROOT/k.conf", "k.conf", strings.Replace(refused, ".10/", ".100/", 1), false, ""},
+		"a virtual_server":      {"keepalived", "keepalived -f ROOT/k.conf", "k.conf", strings.Replace(refused, ".10/", ".20/", 1) + "virtual_server 192.0.2.10 80 {\n}\n", false, ""},
 		"a file that is gone":   {"keepalived", "keepalived -f ROOT/gone.conf", "k.conf", good, false, "doubt"},
 		"the exporter":          {"keepalived-expo", "/usr/bin/keepalived-exporter -f ROOT/k.conf", "k.conf", good, false, ""},
 		"an editor of the file": {"vi", "vi ROOT/keepalived", "keepalived", good, false, ""},
