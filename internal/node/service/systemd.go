@@ -68,7 +68,7 @@ func parseUnit(out string) (u Unit, job, cgroup string) {
 		case "RemainAfterExit":
 			u.RemainAfterExit = value == "yes"
 		case "TriggeredBy":
-			for trigger := range strings.FieldsSeq(value) {
+			for _, trigger := range systemctl.Words(value) {
 				if strings.HasSuffix(trigger, ".socket") {
 					u.Socket = trigger
 				}
@@ -78,7 +78,7 @@ func parseUnit(out string) (u Unit, job, cgroup string) {
 		case "ExecReload":
 			u.ReloadCommands += strings.Count(value, "{ path=")
 		case "Wants":
-			u.Wants = strings.Fields(value)
+			u.Wants = systemctl.Words(value)
 		default:
 			if to := texts[key]; to != nil {
 				*to = value

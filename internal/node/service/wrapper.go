@@ -3,6 +3,8 @@ package service
 import (
 	"slices"
 	"strings"
+
+	"github.com/raftvip/raftvip/cluster/state"
 )
 
 // Debian's postfix and postgresql are wrappers. Such a unit runs nothing, and starts instances of its template, which run the servers.
@@ -25,15 +27,15 @@ func (u Unit) Wrapped(name string) (instances []string) {
 
 // WrapperCaveat is the result of Unit.Caveat for a wrapper.
 func WrapperCaveat(instances []string) (why, fix string) {
+	why = "it only starts " + strings.Join(instances, ", ") + ", and stays up when that server dies"
 	commands := make([]string, len(instances))
 	for i, instance := range instances {
-		if strings.Contains(instance, `\`) { // systemd's escape is the only character of a name that a shell would change
-			instance = "'" + instance + "'"
+		if state.CheckService(instance) != nil { // such as a name with systemd's escape
+			return why, "raftvip cannot track " + instance + ", so check its port instead: raftvip set --check tcp://127.0.0.1:PORT"
 		}
 		commands[i] = "raftvip service track " + instance
 	}
-	return "it only starts " + strings.Join(instances, ", ") + ", and stays up when that server dies",
-		"to follow the server itself, in a root shell, run: " + strings.Join(commands, " && ")
+	return why, "to follow the server itself, in a root shell, run: " + strings.Join(commands, " && ")
 }
 
 // Wrapped is Unit.Wrapped by systemd's last answer. It does not ask systemd.

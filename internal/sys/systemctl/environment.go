@@ -30,9 +30,7 @@ func environmentOf(properties, ifMissing string) (env []string, _ error) {
 	for line := range strings.SplitSeq(properties, "\n") {
 		switch name, value, _ := strings.Cut(line, "="); {
 		case name == "Environment":
-			for _, word := range shownWord.FindAllString(value, -1) {
-				env = append(env, unquote(word))
-			}
+			env = append(env, Words(value)...)
 		case name == "EnvironmentFiles":
 			path, _, _ := strings.Cut(value, " (ignore_errors=")
 			files = append(files, matching(path)...)
@@ -64,6 +62,14 @@ func matching(pattern string) []string {
 		hidden := strings.HasPrefix(filepath.Base(path), ".") && !strings.HasPrefix(filepath.Base(pattern), ".")
 		return hidden || err == nil && info.IsDir()
 	})
+}
+
+// Words splits a list that "systemctl show" prints. systemd quotes a word that has a blank or a backslash.
+func Words(value string) (words []string) {
+	for _, word := range shownWord.FindAllString(value, -1) {
+		words = append(words, unquote(word))
+	}
+	return words
 }
 
 const doubleQuoted = `"(?:[^"\\]|\\.)*"`
