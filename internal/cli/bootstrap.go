@@ -28,6 +28,7 @@ import (
 	"github.com/raftvip/raftvip/internal/node/datafiles"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/node/settings"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/server"
@@ -257,7 +258,8 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	if err := ownPort(id, c); err != nil {
 		warnings = append(warnings, err.Error()+"; "+hintOf(err))
 	}
-	warnings = slices.Concat(warnings, caveats, follow.trySockets(c, n.name, instances), closedPortWarnings(id.Chosen))
+	page := settings.Node{Cluster: follow.settings, File: c}.PageWarnings(id.Name, id.Chosen)
+	warnings = slices.Concat(warnings, caveats, page, follow.trySockets(c, n.name, instances), closedPortWarnings(id.Chosen))
 	s := store.Seed{Tokens: []state.TokenRecord{record}, Services: follow.services, Settings: follow.settings}
 	if len(seed) > 0 {
 		s.Instances = []state.Instance{placement.DefaultInstance(seed)}

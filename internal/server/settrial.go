@@ -30,6 +30,8 @@ type trial struct {
 	Check   string `json:"check,omitempty"`
 	Require string `json:"require,omitempty"`
 	Page    string `json:"page,omitempty"`
+	// PageWarnings are about a page that can be opened.
+	PageWarnings []string `json:"page_warnings,omitempty"`
 	// Cloud says why the provider's preflight fails, and CloudFix what to do.
 	Cloud    string `json:"cloud,omitempty"`
 	CloudFix string `json:"cloud_fix,omitempty"`
@@ -74,6 +76,7 @@ func (srv *Server) tryHere(ctx context.Context, c state.SetCommand) (t trial, _ 
 	if err := srv.tryPage(now.PageAt(srv.Node.Advertise()), next.PageAt(srv.Node.Advertise())); err != nil {
 		t.Page = err.Error()
 	}
+	t.PageWarnings = next.PageWarnings(srv.Node.Self().Name, srv.Node.Advertise())
 	t.Provider, err = srv.tryCloud(ctx, asked.Cloud, srv.Node.Known().Instances)
 	if err != nil {
 		t.Cloud, t.CloudFix = err.Error(), api.HintOf(err)
@@ -112,7 +115,7 @@ func (t trial) warnings() (out []string) {
 	for _, text := range t.Provider.Warnings {
 		add("%s: %s", text)
 	}
-	for _, text := range t.Conflicts {
+	for _, text := range slices.Concat(t.PageWarnings, t.Conflicts) {
 		out = append(out, display.Clean(text))
 	}
 	return out

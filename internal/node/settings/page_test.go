@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -17,6 +18,26 @@ func TestPageOnEachNodesOwnAddress(t *testing.T) {
 	} {
 		if got := (Node{state.Settings{StatusPage: c.set}, config.Default("lb1")}).PageAt(c.advertised); got != c.want {
 			t.Errorf("with --status-page %s, PageAt(%q) = %q, want %q", c.set, c.advertised, got, c.want)
+		}
+	}
+}
+
+func TestPageOnANameOfTheLoopbackGetsAWarning(t *testing.T) {
+	for _, c := range []struct {
+		set, advertised string
+		warns           bool
+	}{
+		{"node:7356", "localhost:7355", true},
+		{"node:7356", "192.0.2.11:7355", false},
+		{"node:7356", "127.0.0.2:7355", false},
+		{"node:7356", "", false},
+		{"localhost:7356", "localhost:7355", false},
+		{":7356", "localhost:7355", false},
+		{"", "localhost:7355", false},
+	} {
+		got := Node{state.Settings{StatusPage: c.set}, config.Default("lb1")}.PageWarnings("lb1", c.advertised)
+		if warns := len(got) == 1 && strings.Contains(got[0], "lb1 serves the status page only on 127.0.0.1"); warns != c.warns || len(got) > 0 && !c.warns {
+			t.Errorf("with --status-page %s, PageWarnings(%q) = %q; want a warning: %t", c.set, c.advertised, got, c.warns)
 		}
 	}
 }
