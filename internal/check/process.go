@@ -75,6 +75,13 @@ func (q *quorum) detail() string {
 	return "has recovered, waiting for the delay to pass"
 }
 
+// ProcessNow counts the processes of a block once. detail continues "process NAME".
+func ProcessNow(block *config.Process) (ok bool, detail string, _ error) {
+	q := quorum{block: block}
+	_, err := scanProcesses(block, func(count int) { q.record(time.Time{}, count) })
+	return q.ok, q.detail(), err
+}
+
 // followProcess publishes the state of a vrrp_track_process block until ctx ends.
 func followProcess(ctx context.Context, block *config.Process, source ProcessSource, log *slog.Logger, publish func(status)) {
 	type result struct {

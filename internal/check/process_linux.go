@@ -34,15 +34,21 @@ type KernelProcesses struct{}
 
 // Watch implements ProcessSource.
 func (KernelProcesses) Watch(ctx context.Context, p *config.Process, report func(count int)) error {
-	fs, err := procfs.NewDefaultFS()
+	w, err := scanProcesses(p, report) // the answer of the kernel can take a while
 	if err != nil {
-		return fmt.Errorf("count processes: %w", err)
-	}
-	w := processWatch{fs: fs, block: p, last: -1, report: report}
-	if err := w.scan(); err != nil { // the answer of the kernel can take a while
 		return err
 	}
 	return w.run(ctx, func() (processStream, error) { return listenToProcesses(ctx) })
+}
+
+// scanProcesses returns a watch that has reported its first count.
+func scanProcesses(p *config.Process, report func(count int)) (*processWatch, error) {
+	fs, err := procfs.NewDefaultFS()
+	if err != nil {
+		return nil, fmt.Errorf("count processes: %w", err)
+	}
+	w := &processWatch{fs: fs, block: p, last: -1, report: report}
+	return w, w.scan()
 }
 
 // A processStream is one subscription to process events.

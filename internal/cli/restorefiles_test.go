@@ -139,6 +139,26 @@ func TestRestoreNamesWhatIsMissing(t *testing.T) {
 	}
 }
 
+func TestRestoreNamesAMissingProcess(t *testing.T) {
+	const absent = "process no-such-process\n"
+	running := "process " + os.Args[0] + "\nfull_command\n"
+	for block, want := range map[string]string{
+		absent:                       "process p is not running",
+		running + "quorum 1000":      "at least 1000 needed",
+		running + "weight 0 reverse": "process p is running",
+		running:                      "",
+		absent + "weight -5":         "",
+		absent + "weight 0 reverse":  "",
+		absent + "quorum_max 0":      "",
+	} {
+		text := "vrrp_track_process p {\n" + block + "\n}\n" + strings.Replace(savedInstance, "\n", "\ntrack_process { p }\n", 1)
+		c, said := restoreTo(t, packagedDirectory(t), "/a.conf", text)
+		if staysDown := want != ""; len(c.Instances) == 0 || !strings.Contains(said, want) || strings.Contains(said, "addresses of A STAY DOWN") != staysDown {
+			t.Errorf("%q: got %d instances; want %q and STAY DOWN: %t in:\n%s", block, len(c.Instances), want, staysDown, said)
+		}
+	}
+}
+
 func TestRestoredFileFindsTheScriptsOfItsOldDirectory(t *testing.T) {
 	c, said := restoreTo(t, packagedDirectory(t), "/etc/saved/main.conf", "include ${_PWD}/a.conf\n",
 		"/etc/saved/a.conf", "vrrp_script s {\nscript \"/bin/sh ${_PWD}/check.sh\"\n}\n"+savedInstance)

@@ -11,12 +11,13 @@ import (
 	"strings"
 
 	"github.com/raftvip/raftvip/cluster/backup"
+	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
 )
 
 // warnOfGaps names what a restored configuration needs and this machine lacks. A backup has no scripts.
 func (r restoration) warnOfGaps(c *config.Config) {
-	gaps := slices.Concat(c.Absent, missingArguments(c))
+	gaps := slices.Concat(c.Absent, missingArguments(c), failingProcesses(c))
 	var down []string
 	for _, gap := range gaps {
 		fmt.Fprintf(r.talk, "warning: %s\n", gap.Diagnostic)
@@ -45,7 +46,7 @@ func (r restoration) warnOfGaps(c *config.Config) {
 	switch {
 	case len(down) > 0:
 		fmt.Fprintf(r.talk, "warning: the addresses of %s STAY DOWN until this machine has what is missing\n"+
-			"hint: install it, or remove its use from the configuration; then run: raftvip reload\n", strings.Join(slices.Compact(down), ", "))
+			"hint: install or start it, or remove its use from the configuration; then run: raftvip reload\n", strings.Join(slices.Compact(down), ", "))
 	case len(gaps)+len(hooks) > 0:
 		fmt.Fprintln(r.talk, "hint: a backup has no scripts; install what is missing, and run: raftvip reload")
 	}
@@ -89,6 +90,28 @@ func missingArguments(c *config.Config) (all []config.Absence) {
 	}
 	for _, h := range hooks {
 		add(h.Pos, h.Argv, nil)
+	}
+	return all
+}
+
+// failingProcesses finds the tracked processes that would put an instance in fault now.
+func failingProcesses(c *config.Config) (all []config.Absence) {
+	for _, p := range c.Processes {
+		ok, detail, err := check.ProcessNow(p)
+		if err != nil {
+			all = append(all, config.Absence{Diagnostic: config.Diagnostic{Pos: p.Pos, Message: "process " + p.Name + ": " + err.Error()}})
+			continue
+		}
+		isFault := func(t config.TrackRef) bool { return t.Name == p.Name && t.Weight == 0 && ok == t.Reverse }
+		gap := config.Absence{Diagnostic: config.Diagnostic{Pos: p.Pos, Message: "process " + p.Name + " " + detail}}
+		for _, in := range c.Instances {
+			if slices.ContainsFunc(in.TrackProcesses, isFault) {
+				gap.Instances = append(gap.Instances, in.Name)
+			}
+		}
+		if len(gap.Instances) > 0 {
+			all = append(all, gap)
+		}
 	}
 	return all
 }
