@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
+	"github.com/raftvip/raftvip/internal/node/advertise"
 )
 
 // A portTest tries raftvip's port in both directions before a node joins. Its addresses are HOST:PORT.
@@ -27,12 +29,39 @@ func (p portTest) outward(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
+	if own, dialled := p.dialledItself(err); dialled {
+		return api.WithHint(err, p.ownAddressAdvice(own))
+	}
 	for _, rule := range closedPorts(p.own, p.member) {
 		if rule.Certain && rule.Outgoing() {
 			return api.WithHint(fmt.Errorf("%w; %s", err, rule.Seen()), rule.Do())
 		}
 	}
 	return api.WithHint(err, dialerr.CauseOf(err).Advice(p.member))
+}
+
+// dialledItself reports whether a connection has failed at an address where this node is going to listen.
+func (p portTest) dialledItself(err error) (own netip.Addr, dialled bool) {
+	dial, isDial := errors.AsType[*net.OpError](err)
+	if !isDial {
+		return own, false
+	}
+	to, isTCP := dial.Addr.(*net.TCPAddr)
+	listen, err := net.ResolveTCPAddr("tcp", p.listen)
+	if !isTCP || err != nil || to.Port != listen.Port {
+		return own, false
+	}
+	own = to.AddrPort().Addr().Unmap()
+	listensThere := listen.IP == nil || listen.IP.IsUnspecified() || listen.IP.Equal(to.IP)
+	return own, listensThere && (own.IsLoopback() || advertise.Local(advertise.Linux{}, own.String()))
+}
+
+func (p portTest) ownAddressAdvice(own netip.Addr) string {
+	host, _, _ := net.SplitHostPort(p.member) // join has checked it
+	if _, err := netip.ParseAddr(host); err != nil {
+		return fmt.Sprintf("%s resolves to %s, an address of this machine (see /etc/hosts); give the IP address of a member", host, own)
+	}
+	return fmt.Sprintf("%s is an address of this machine; give the address of a member, or change this machine's if a member has it too", own)
 }
 
 // inward listens on the daemon's port while callBack makes the member connect to it.
