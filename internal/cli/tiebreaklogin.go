@@ -174,7 +174,7 @@ func (s sshSetup) remotely(hostKey []byte, line string) error {
 }
 
 // authorizeLine returns the shell command that admits the refused keys to SFTP, or "" if there are
-// none. It adds no key twice. sshd accepts the files that it creates whether they belong to the user or to root.
+// none. It adds no key twice, but a comment has no key. sshd accepts the files that it creates whether they belong to the user or to root.
 func authorizeLine(user string, nodes []api.TiebreakLogin) (string, error) {
 	var additions string
 	for _, n := range nodes {
@@ -190,7 +190,7 @@ func authorizeLine(user string, nodes []api.TiebreakLogin) (string, error) {
 		}
 		key := base64.StdEncoding.EncodeToString(append([]byte("\x00\x00\x00\x0bssh-ed25519\x00\x00\x00\x20"), n.Refused...))
 		// The first newline ends a last line that has none.
-		additions += fmt.Sprintf(` && (grep -qsF %[2]s .ssh/authorized_keys || printf '\n%%s\n' '%[1]s ssh-ed25519 %[2]s raftvip@%[3]s' >>.ssh/authorized_keys)`,
+		additions += fmt.Sprintf(` && (grep -qs "^[^#]*%[2]s" .ssh/authorized_keys || printf '\n%%s\n' '%[1]s ssh-ed25519 %[2]s raftvip@%[3]s' >>.ssh/authorized_keys)`,
 			options, key, notInName.ReplaceAllString(n.Name, "_"))
 	}
 	if additions == "" {
