@@ -493,7 +493,10 @@ func versionsText(st api.Status) string {
 	if level == 0 || len(nodes) == 0 || !mixed && level >= state.FeatureLevel {
 		return ""
 	}
-	return fmt.Sprintf("%s; feature level %d of %d", strings.Join(nodes, ", "), level, state.FeatureLevel)
+	if upgraded := !mixed && len(nodes) == len(st.Nodes); upgraded {
+		return fmt.Sprintf("all nodes run %s; feature level %d, which rises by itself when needed", st.Program, level)
+	}
+	return fmt.Sprintf("%s; feature level %d", strings.Join(nodes, ", "), level)
 }
 
 // printHooks shows the last run of each command that the node's file names for changes of
