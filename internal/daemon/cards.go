@@ -32,6 +32,8 @@ func (d *Daemon) surveyCards(ctx context.Context) cards.Report {
 	return d.cards.Survey(ctx, n)
 }
 
+func (d *Daemon) downLink() string { return survey.DownLink(d.links(), d.node.Advertise()) }
+
 // ownCardFindings is for a command that has just changed the voters. The other nodes have not reported since.
 func (d *Daemon) ownCardFindings(ctx context.Context) []cards.Finding {
 	return cards.Describe(cards.NodeRisks{Name: d.node.Self().Name, Address: d.node.Advertise(), Risks: d.surveyCards(ctx).Risks})

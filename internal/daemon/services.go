@@ -25,7 +25,7 @@ func (d *Daemon) openServices() {
 	d.runners.ClusterChanged.Subscribe(d.knocker)
 	d.openCards()
 	d.clientPath = &clientpath.Watcher{Config: clientpath.Config{
-		Host: d.env.Inspector, Cluster: d.node, Log: d.log,
+		Host: d.env.Inspector, Cluster: d.node, DownLink: d.downLink, Log: d.log,
 		Self: d.node.Self().NodeID, OtherLANs: d.member.Address.OtherLANs, Cards: d.surveyCards,
 		Reports: d.pathReports, IsOwn: func(address string) bool { return advertise.Local(d.env.Addresses, address) },
 	}}

@@ -57,3 +57,20 @@ func TestAddressThatMayBeTranslatedIsOnlyAWarning(t *testing.T) {
 		s.wantDetour(t, 30*time.Second, api.Warning)
 	})
 }
+
+func TestHintOfADetourNamesTheCableThatIsOut(t *testing.T) {
+	for how, want := range map[failure]string{cable: dt.Link + " is down on STANDBY", deadPort: "check the LAN between them"} {
+		t.Run(string(how), func(t *testing.T) {
+			run(t, layout{third: defaultPair, advertised: front, backends: back}, func(t *testing.T, s *site) {
+				s.tellOtherAddresses(back)
+				s.fail(s.standby, front, how)
+				time.Sleep(30 * time.Second)
+				want := strings.Replace(want, "STANDBY", s.standby.Name, 1)
+				detours := slices.DeleteFunc(s.owner.Status().Problems, func(p api.Problem) bool { return p.Code != verdict.NotAtAdvertised.Code() })
+				if len(detours) != 2 || slices.ContainsFunc(detours, func(p api.Problem) bool { return !strings.Contains(p.Fix, want) }) {
+					t.Errorf("the status has the detours %+v; want two with the hint %q", detours, want)
+				}
+			})
+		})
+	}
+}

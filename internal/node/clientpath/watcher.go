@@ -33,6 +33,8 @@ type Report struct {
 	// Untranslated is set if a member has a detour to this node, and NAT cannot be the reason: this node has both the
 	// address of the detour and the advertised one.
 	Untranslated bool `json:"untranslated,omitempty"`
+	// DownLink names the interface with the advertised address, while that is down or has no carrier.
+	DownLink string `json:"down_link,omitempty"`
 }
 
 // A DefaultRoute says whether a node has one for an address family.
@@ -71,7 +73,9 @@ type Config struct {
 	// Reports returns the members' newest findings. IsOwn reports whether this machine has the host of a HOST:PORT.
 	Reports func() []Report
 	IsOwn   func(address string) bool
-	Log     *slog.Logger
+	// DownLink returns Report.DownLink.
+	DownLink func() string
+	Log      *slog.Logger
 }
 
 // A Watcher keeps the Report of one node.
@@ -100,7 +104,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		lans := w.otherLANs(s)
 		w.report.Store(&Report{
 			Routes: w.routes(s), Losses: w.losses(s), OtherLANs: lans, Unadvertised: unadvertised(s, lans), Cards: w.Cards(ctx),
-			Detours: w.detours(s), Untranslated: w.untranslated(s),
+			Detours: w.detours(s), Untranslated: w.untranslated(s), DownLink: w.DownLink(),
 		})
 	}
 }

@@ -82,3 +82,18 @@ func hostsGuests(links []vip.Link) bool {
 		return slices.ContainsFunc(guestLinks, func(prefix string) bool { return strings.HasPrefix(l.Name, prefix) })
 	})
 }
+
+// DownLink names the interface with an advertised HOST:PORT if that interface is down, or returns "". It resolves no name.
+func DownLink(links []vip.Link, advertised string) string {
+	own, err := netip.ParseAddrPort(advertised)
+	if err != nil {
+		return ""
+	}
+	isOwn := func(a vip.KernelAddress) bool { return a.Prefix.Addr() == own.Addr() }
+	for _, l := range links {
+		if !l.Running && slices.ContainsFunc(l.Addresses, isOwn) {
+			return l.Name
+		}
+	}
+	return ""
+}
