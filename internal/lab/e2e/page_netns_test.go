@@ -111,6 +111,7 @@ func checkMaintenance(t *testing.T, c *Cluster, b *browser) {
 	run(t, lb1, "set", "--force", "--check", "tcp://127.0.0.1:1")
 	b.shows("#banner.bad h1", "outage", "fails on the owner lb1")
 	b.shows("#groups .addresses .bad", "outage on lb1")
+	b.shows("#groups", "Last move: ") // and not the start of the outage
 	b.look("service-outage", "light", 1100)
 	run(t, lb1, "set", "--check", "off")
 	run(t, lb1, "undrain", "lb2")

@@ -111,7 +111,7 @@ function groupCard(g, st) {
   const several = st.groups.length > 1;
   const server = (a) => otherMaster(a.instance, st) ??
     (g.owner ? ["on " + g.owner + (a.state === "present" ? ", interface " + a.link : ""), ""] : [g.owner_unknown ? "no owner known" : "not served", "bad"]);
-  const why = g.takeover ? `Since ${clock(g.takeover.at)}. Cause of that move: ${g.takeover.cause}` : g.why.replace(/^at /, "At ");
+  const why = g.takeover ? `Last move: ${clock(g.takeover.at)}. Cause of that move: ${g.takeover.cause}` : g.why.replace(/^at /, "At ");
   return addressCard(g.addresses, server, (several ? `Group ${g.name} · ` : "") + why, [
     several && (g.nodes ?? []).map((n) => (n.eligible ? row("Priority of " + n.name, n.arithmetic ?? String(n.priority)) : n.unselected ? row(n.name, "not selected", "soft") : row(n.name, n.why, "warn"))),
   ], g.name);
