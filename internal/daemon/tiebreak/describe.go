@@ -70,8 +70,8 @@ type description struct {
 	api.Tiebreak
 	// lanFault says why a pair under owner cannot use lan. lanPassed is the setting that it could use.
 	lanFault, lanPassed string
-	// singleWriter means that only a register may be the tie-breaker.
-	singleWriter bool
+	// onlyRegister means that only a register can be the tie-breaker.
+	onlyRegister bool
 }
 
 func (d *description) problem(fix, format string, args ...any) {
@@ -120,7 +120,7 @@ func (d *description) nodes(t state.Tiebreak) {
 	for i, c := range []pair.Condition{own, peer} {
 		if t.Mode == state.TiebreakOwner {
 			d.lanFault, d.lanPassed = cmp.Or(d.lanFault, c.Preflight.Fault), cmp.Or(d.lanPassed, c.Preflight.Passed)
-			d.singleWriter = d.singleWriter || needsRegister(c.Preflight)
+			d.onlyRegister = d.onlyRegister || needsRegister(c.Preflight) || c.Preflight.Cause == causeRoutedPeer
 			c.Preflight = pair.Preflight{}
 		}
 		n := api.TiebreakNode{
@@ -161,7 +161,7 @@ func (d *description) risks(t state.Tiebreak) {
 	case t.Mode == state.TiebreakOwner && d.choosing && d.lanFault != "":
 		d.Pending = d.Holder == ""
 		fix = "fix that, and the pair switches to " + usual + " within a minute; or " + registerFix
-		if d.singleWriter {
+		if d.onlyRegister {
 			fix = registerFix
 		}
 		d.problem(fix, "if %s fails, the other node cannot take over (tiebreak owner): %s", cmp.Or(d.Holder, "the owner"), d.lanFault)

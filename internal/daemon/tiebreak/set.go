@@ -26,6 +26,9 @@ const (
 // codeNoGateway refuses lan on a node without a default gateway.
 const codeNoGateway = state.CodeNotFound
 
+// causeRoutedPeer identifies a lan.RoutedPeerError between the nodes.
+const causeRoutedPeer = "routed_peer"
+
 // needsTest reports whether a setting depends on something outside the two nodes.
 func needsTest(t state.Tiebreak) bool {
 	return t.Mode.StandsIn() || t.Mode == state.TiebreakRegister
@@ -237,6 +240,7 @@ func (s *Service) unusable(t state.Tiebreak, err error) error {
 		return nil
 	}
 	text := fmt.Sprintf("%s cannot use tiebreak %s: %s", s.node.Self().Name, t, err)
+	_, routed := errors.AsType[lan.RoutedPeerError](err)
 	switch {
 	case errors.Is(err, lan.ErrUndecided):
 		return state.Refuse(state.CodeNotReady, `nothing has changed; see "raftvip status", and try again`, "%s", text)
@@ -244,6 +248,8 @@ func (s *Service) unusable(t state.Tiebreak, err error) error {
 		return state.Refuse(codeNoGateway, "nothing has changed; run raftvip tiebreak set lan gateway none, or name a host on that LAN in place of none", "%s", text)
 	case errors.Is(err, errSingleWriter):
 		return &state.Refusal{Code: state.CodeBadRequest, Cause: causeSingleWriter, Message: text, Hint: "nothing has changed; " + registerFix}
+	case routed:
+		return &state.Refusal{Code: state.CodeBadRequest, Cause: causeRoutedPeer, Message: text, Hint: "nothing has changed; " + registerFix}
 	case t.Mode.StandsIn():
 		return state.Refuse(state.CodeBadRequest, "nothing has changed; fix that, or use a register (docs/pair.md)", "%s", text)
 	}

@@ -154,7 +154,15 @@ func (t *test) probeOnce(ctx context.Context, peer string, g Gateway, target Tar
 	if returned := len(t.wire.beaconSenders(beacon.frame(back), g.Link)) > 0; returned {
 		return nil
 	}
+	if !heard.Probe && t.isRouted(peer, target.Link, heard.Station) {
+		return RoutedPeerError{Peer: heard.Station.Addr, Link: target.Link}
+	}
 	return err
+}
+
+// isRouted reports whether a peer's own address for the clients, and its advertised one, are both outside the subnets of a link.
+func (t *test) isRouted(peer, link string, at Station) bool {
+	return at.Addr.IsGlobalUnicast() && !t.cfg.onLink(link, at.Addr) && !t.cfg.onLink(link, t.addrOf(peer))
 }
 
 // judge evaluates the frames that this node received while the peer listened for its probes.

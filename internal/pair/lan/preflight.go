@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -36,6 +37,19 @@ var ErrUndecided = errors.New("the LAN cannot be tested now")
 
 // errUnheard marks the result that would let this node take the addresses from a live owner.
 var errUnheard = errors.New("IP protocol 112 does not pass between the nodes, nor does ARP; in a security group, allow that protocol between them")
+
+// A RoutedPeerError is errUnheard for a peer in another subnet. It is sent no IP protocol 112, so no filter is to blame.
+type RoutedPeerError struct {
+	Peer netip.Addr
+	Link string
+}
+
+func (e RoutedPeerError) Error() string {
+	return fmt.Sprintf("the peer %s is behind a router, and does not hear this node's ARP on %s; such a pair needs a register", e.Peer, e.Link)
+}
+
+// Is lets the error count as errUnheard.
+func (RoutedPeerError) Is(target error) bool { return target == errUnheard }
 
 // keepTesting runs the preflight for each new pair, when the peer is back, when either node has news of the
 // gateway, when a link with addresses has failed, returned or fallen silent, and periodically.
