@@ -99,4 +99,6 @@ type TiebreakNode struct {
 type TiebreakProblem struct {
 	What string `json:"what"`
 	Fix  string `json:"fix"`
+	// Awaits names the nodes whose start would explain the problem. Such a problem ends by itself.
+	Awaits []string `json:"awaits,omitempty"`
 }

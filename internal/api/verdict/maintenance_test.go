@@ -36,6 +36,12 @@ func TestOnlyWhatADrainExplainsIsMaintenance(t *testing.T) {
 			s.Tiebreak = &api.Tiebreak{Away: &away, Problems: append([]api.TiebreakProblem{{What: "AWAY"}}, problems...)}
 		}
 	}
+	awaiting := func(node string) func(status) {
+		return func(s status) {
+			pair(api.AwayPeer{})(s)
+			s.Tiebreak = &api.Tiebreak{Pending: true, Problems: []api.TiebreakProblem{{What: "UNTESTED", Awaits: []string{node}}}}
+		}
+	}
 	for _, c := range []struct {
 		name        string
 		changes     []func(status)
@@ -47,6 +53,7 @@ func TestOnlyWhatADrainExplainsIsMaintenance(t *testing.T) {
 		{"it is off", []func(status){silent(1)}, noFailover, true},
 		{"it has only just gone", []func(status){justSilent("lb2")}, noFailover, true},
 		{"it is off in a pair", []func(status){pair(api.AwayPeer{Name: "lb2"})}, noFailover, true},
+		{"it has just booted in a pair", []func(status){awaiting("lb2")}, noFailover, true},
 		{"a warning is no fault", []func(status){func(s status) { s.Nodes[0].ClockOffset = 60 }}, noFailover, true},
 		{"a third node can own", []func(status){thirdCanOwn, serviceDown(1)}, planned + "a failover is still possible", true},
 		{"no daemon saw it begin", []func(status){func(s status) { s.Nodes[1].DrainedSince = time.Time{} }},
@@ -62,6 +69,7 @@ func TestOnlyWhatADrainExplainsIsMaintenance(t *testing.T) {
 		{"its guard is off", []func(status){func(s status) { s.Nodes[1].Guard = "off" }},
 			"degraded: lb2 runs with guard off: if its daemon dies or freezes, two nodes may answer", false},
 		{"it runs, and the pair cannot connect", []func(status){pair(api.AwayPeer{Name: "lb2", Runs: true})}, "degraded: AWAY", false},
+		{"the owner has not tested the tie-breaker", []func(status){awaiting("lb1")}, "degraded: UNTESTED", false},
 		{"the register is gone too", []func(status){pair(api.AwayPeer{Name: "lb2"}, api.TiebreakProblem{What: "REGISTER"})}, "degraded: REGISTER", false},
 	} {
 		st := healthy()

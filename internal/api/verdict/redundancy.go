@@ -31,7 +31,8 @@ func tiebreak(j *judge) {
 			continue
 		}
 		added := j.Add(k, "", "%s", p.What)
-		added.Fix, added.Planned = p.Fix, aboutPeer && j.drainedPeerIsOff()
+		drainedNodeStarts := slices.ContainsFunc(p.Awaits, func(name string) bool { return inMaintenance(j.member(name)) })
+		added.Fix, added.Planned = p.Fix, aboutPeer && j.drainedPeerIsOff() || drainedNodeStarts
 	}
 }
 

@@ -158,6 +158,11 @@ func (d *description) risks(t state.Tiebreak) {
 	case !s.Complete || !s.Recorded(s.Pair) || t != d.setting.Effective():
 		d.Pending = true
 		d.problem("start both nodes, and "+waitFix, "the tie-breaker is not in force yet, so the pair needs both nodes")
+		// A node that starts reports no series until it has synced its record.
+		noOlderSeries := cmp.Or(s.Own.Series, s.Pair.Series) == s.Pair.Series && cmp.Or(s.Peer.Series, s.Pair.Series) == s.Pair.Series
+		if unchanged := s.Complete && t == d.setting.Effective() && noOlderSeries; unchanged {
+			d.await(d.self, d.peer)
+		}
 	case t.Mode == state.TiebreakOwner && d.choosing && d.lanFault != "":
 		d.Pending = d.Holder == ""
 		fix = "fix that, and the pair switches to " + usual + " within a minute; or " + registerFix
@@ -192,17 +197,33 @@ func (d *description) risks(t state.Tiebreak) {
 
 // settling finds what a healthy pair is still waiting for.
 func (d *description) settling(t state.Tiebreak) {
+	var untested []string
+	for _, n := range d.Nodes {
+		if !n.Tested {
+			untested = append(untested, n.Name)
+		}
+	}
 	switch {
-	case !d.Nodes[0].Tested || !d.Nodes[1].Tested:
+	case len(untested) > 0:
 		d.problem(waitFix, "the tie-breaker has not been tested from both nodes yet")
+		d.await(untested...)
 	case d.status.Blocked:
 		d.problem(waitFix, "%s may not own yet", d.self)
+		d.await(d.self)
 	case t.Mode == state.TiebreakRegister && (d.Holder != "" || d.status.Own.Position != d.status.Peer.Position):
-		d.problem(waitFix, "if %s fails now, the other node cannot take over, because it has not caught up yet", cmp.Or(d.Holder, d.self))
+		ahead, behind := d.self, d.peer
+		if d.Holder == d.peer {
+			ahead, behind = d.peer, d.self
+		}
+		d.problem(waitFix, "if %s fails now, the other node cannot take over, because it has not caught up yet", ahead)
+		d.await(behind)
 	case t.Mode == state.TiebreakRegister && d.status.Unconfirmed():
 		d.problem(waitFix, "%s has not heard yet whether %s ran alone while they were apart", d.self, d.peer)
-	default:
-		return
+		d.await(d.self, d.peer)
 	}
-	d.Pending = true
+}
+
+// await marks the last problem as one that follows the start of one of the nodes, and ends by itself.
+func (d *description) await(nodes ...string) {
+	d.Problems[len(d.Problems)-1].Awaits, d.Pending = nodes, true
 }

@@ -66,3 +66,25 @@ func TestSingleWriterIsRecognisedByCodeOrOldWording(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAProblemOfAStartAwaitsANode(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(*facts)
+		awaits string
+	}{
+		"the peer has not tested":    {func(f *facts) { f.status.Peer.Preflight.Done = false }, "[lb2]"},
+		"this node has not tested":   {func(f *facts) { f.status.Own.Preflight.Done = false }, "[lb1]"},
+		"the peer has not synced":    {func(f *facts) { f.status.Peer.Series = 0 }, "[lb1 lb2]"},
+		"the vote is still held":     {func(f *facts) { f.status.Own.Stance = pair.Holder }, "[lb2]"},
+		"the peer has an old pair":   {func(f *facts) { f.status.Peer.Series-- }, "[]"},
+		"another setting is due":     {func(f *facts) { f.setting.Mode = state.TiebreakLAN }, "[]"},
+		"a group lacks the voter":    {func(f *facts) { f.status.Complete = false }, "[]"},
+		"the peer's test has failed": {func(f *facts) { f.status.Peer.Preflight.Fault = "denied" }, "[]"},
+	} {
+		f := healthy(state.TiebreakRegister)
+		tt.change(&f)
+		if got := describe(f).Problems; len(got) != 1 || fmt.Sprint(got[0].Awaits) != tt.awaits {
+			t.Errorf("%s: describe finds %+v; want one problem that awaits %s", name, got, tt.awaits)
+		}
+	}
+}

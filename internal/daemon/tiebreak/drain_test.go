@@ -1,12 +1,14 @@
 package tiebreak_test
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
@@ -112,4 +114,27 @@ func TestDrainFailsWhileTheNodeStillOwns(t *testing.T) {
 		w.AwaitOwner(second, m[0])
 		dt.Must[api.Done](m[0], api.PathDrain, request)
 	})
+}
+
+func TestBootOfADrainedNodeIsMaintenance(t *testing.T) {
+	for _, setting := range []string{"lan", register} {
+		t.Run(setting[:3], func(t *testing.T) {
+			onLAN(t, dt.LANFaults{}, func(p lanPair) {
+				_, err := set(p.owner, setting)
+				testutil.Must(p.t, errors.Join(err, drainSelf(p.standby)))
+				p.standby.Stop()
+				time.Sleep(5 * time.Second)
+				p.standby.Start()
+				// A peer that is on the LAN before it has connected cannot be told from a closed port.
+				for range 100 {
+					for _, m := range p.Machines {
+						if st := m.Status(); st.Tiebreak != nil && st.Tiebreak.Away == nil && st.Health.Maintenance == nil {
+							p.t.Fatalf("%v says %q; want maintenance", m, st.Health)
+						}
+					}
+					time.Sleep(20 * time.Millisecond)
+				}
+			})
+		})
+	}
 }
