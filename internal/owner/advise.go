@@ -55,7 +55,9 @@ func (o *Owner) advise(in *ownInputs, s *state.State) time.Duration {
 
 func (o *Owner) considerRelay(in *ownInputs, nodes []policy.Node) {
 	isFit := o.monitor.hasCarrier && len(in.self.Faults) == 0
-	o.leader.wasFit = o.leader.wasFit || isFit
+	if isFit && !o.leader.wasFit { // the wait for a hook that raises the link was no drop
+		o.leader.wasFit, o.leader.drops = true, policy.Drops{}
+	}
 	canServe := isFit && !in.self.Drained
 	unable := min(o.leader.drops.Note(in.now, canServe), in.now-o.leader.since)
 	tenure := policy.Tenure{Unable: unable, Owns: in.was == owning, WasFit: o.leader.wasFit}

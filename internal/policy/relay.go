@@ -15,7 +15,7 @@ const (
 	hookRaisesLinkWithin = 10 * time.Second
 	// steadyAfter is how long a link must work until its earlier drops no longer count.
 	steadyAfter = 10 * time.Second
-	// longDrop is a drop that a relay would have ended. If the leader is still in place, its peer was not lost.
+	// longDrop is a drop that a relay would have ended. A leader that has outlasted it has probably seen a switch restart.
 	longDrop = 2 * relayAfter
 )
 

@@ -61,6 +61,11 @@ func TestCardsNewOwnersHookRaisesTheLink(t *testing.T) {
 	s.costs("the owner's death", 6*time.Second, func() {
 		must(t, s.Lab.LinkDown(s.a.Host))
 	})
+	s.costs("a short drop of that link", 3*time.Second, func() {
+		must(t, s.Lab.LinkDown(s.b.Host, netlab.Front))
+		time.Sleep(time.Second)
+		must(t, s.Lab.LinkUp(s.b.Host, netlab.Front))
+	})
 }
 
 func TestCardsFlappingCableFailsOver(t *testing.T) {
