@@ -54,7 +54,7 @@ type Node struct {
 	Failures Failures
 	// LastWorked is only for the history.
 	LastWorked LastWorked
-	// JustStarted names a service or check that has only just begun to work, or is "".
+	// JustStarted names a service, check or VRRP router that has only just begun to work, or is "".
 	JustStarted string
 	// Degraded: some weighted check of it fails and lowers its priority. It does
 	// not prevent owning. For keepalived's nopreempt to the letter

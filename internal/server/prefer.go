@@ -70,7 +70,7 @@ func (srv *Server) comingMove(t GroupView, to policy.Node, nodes []policy.Node) 
 	}
 	wait := display.Duration((to.MasterDown + to.PreemptDelay + time.Second).Truncate(time.Second))
 	if to.JustStarted != "" {
-		return fmt.Sprintf("the addresses move to %s in %s or a little later, because its service has just started", to.Name, wait)
+		return fmt.Sprintf("the addresses move to %s in %s or a little later, because its service or its daemon has just started", to.Name, wait)
 	}
 	return fmt.Sprintf("the addresses move to %s in about %s", to.Name, wait)
 }

@@ -83,7 +83,7 @@ func TestMemberReportsThatItHearsNoMaster(t *testing.T) {
 		"it follows a peer":  {vrrpnet.Status{State: vrrpcompat.Backup, Other: new(heard(0)), Willing: true}, 0, Member{}},
 		"it preempts a peer": {vrrpnet.Status{State: vrrpcompat.Backup, LastHeard: heard(time.Second)}, 0, Member{}},
 		"it still listens":   {vrrpnet.Status{State: vrrpcompat.Backup}, 0, Member{NoMaster: true}},
-		"in its delay":       {vrrpnet.Status{State: vrrpcompat.Backup, Willing: true}, 2 * now, Member{NoMaster: true}},
+		"in its delay":       {vrrpnet.Status{State: vrrpcompat.Backup, Willing: true}, 2 * now, Member{NoMaster: true, Delayed: true}},
 		"after its delay":    {vrrpnet.Status{State: vrrpcompat.Backup, Willing: true, LastHeard: heard(4 * time.Second)}, now, Member{NoMaster: true, Due: true}},
 	} {
 		p := virtualRouter{silentUntil: tt.silentUntil}

@@ -54,7 +54,7 @@ func decideHybrid(in hybridInputs) hybridDecision {
 	case in.waitsFor != "":
 		return hybridDecision{why: fmt.Sprintf("Raft owner, waiting until instance %s of the same vrrp_sync_group can be VRRP master too", in.waitsFor)}
 	case in.demoted && in.master:
-		return hybridDecision{entitled: true, up: true, why: "Raft owner and VRRP master until a peer preempts, because a service is down"}
+		return hybridDecision{entitled: true, up: true, why: "Raft owner and VRRP master until a peer preempts, because a service is down or keeps crashing"}
 	case in.staysBackup:
 		return hybridDecision{entitled: true, why: "Raft owner, not preempting a healthy peer, which may have newer data since a service failed here"}
 	case in.demoted:

@@ -2,6 +2,9 @@ package vrrp
 
 import "time"
 
+// loopAfter is how long after its first failure a service must still crash to count as looping. Every script that is awaited has noticed by then.
+const loopAfter = slowestNotice
+
 // A servicePhase says how far a service has recovered.
 type servicePhase int
 
@@ -17,6 +20,8 @@ type downtime struct {
 	phase servicePhase
 	// first and last are when the service went down.
 	first, last time.Duration
+	// crashed is the last of those times that was a crash. An operator's restarts are no loop.
+	crashed time.Duration
 	// earlier is the sum of the failures before the last one.
 	earlier time.Duration
 	// noticed means that a weighted check has failed meanwhile. It then needs no help with a crash loop.
@@ -34,7 +39,16 @@ func (t downtime) step(now time.Duration, s Services, weighted weightedChecks) d
 	case !s.Down && t.phase == down:
 		t.phase, t.earlier = restarted, t.earlier+now-t.last
 	}
+	if s.Crashed {
+		t.crashed = t.last
+	}
 	t.noticed = t.noticed || weighted.failing
+	return t
+}
+
+// forget drops the failures before now.
+func (t downtime) forget(now time.Duration) downtime {
+	t.first, t.earlier = now, 0
 	return t
 }
 
@@ -46,8 +60,7 @@ func (t downtime) exceeds(now, wait, notice time.Duration) bool {
 	return t.phase == down && now-t.last >= max(wait, notice)
 }
 
-// loops reports whether the service keeps failing although every weighted check has had its time to notice.
-// Each failure alone may be too short for a peer to preempt.
+// loops reports whether the service keeps crashing. Each crash alone may be too short for a peer to preempt.
 func (t downtime) loops() bool {
-	return t.phase != settled && !t.noticed && t.last-t.first >= slowestNotice
+	return t.phase != settled && !t.noticed && t.crashed-t.first >= loopAfter
 }

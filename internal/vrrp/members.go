@@ -18,6 +18,8 @@ type Member struct {
 	Master bool // it is VRRP master
 	// NoMaster means that it is a backup and hears no master. Due means that it would have become master by now as the owner.
 	NoMaster, Due bool
+	// Delayed means that its own vrrp_startup_delay or vrrp_delay_after_boot is not over.
+	Delayed bool
 	// Age is the age of the member's report.
 	Age time.Duration
 }
@@ -40,7 +42,10 @@ func (p *virtualRouter) asMember(now time.Duration, st vrrpnet.Status) Member {
 	// A backup that is about to preempt does not take the sender for its master.
 	heardLately := now-st.LastHeard.HeardAt < 2*st.LastHeard.Interval && st.LastHeard.HeardAt > st.LastResigned
 	noMaster := st.State == vrrpcompat.Backup && st.Other == nil && !heardLately
-	return Member{Source: st.Source, Master: st.State == vrrpcompat.Master, NoMaster: noMaster, Due: noMaster && st.Willing && p.started(now)}
+	return Member{
+		Source: st.Source, Master: st.State == vrrpcompat.Master, NoMaster: noMaster,
+		Due: noMaster && st.Willing && p.started(now), Delayed: now < p.silentUntil,
+	}
 }
 
 // updatePeers passes the other members' VRRP state to the virtual routers.

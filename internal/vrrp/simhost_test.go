@@ -85,6 +85,8 @@ type simHost struct {
 	// startTakes is the time until the application listens, or with startFails until systemd gives up.
 	startTakes time.Duration
 	startFails bool
+	// crashes means that no stop of the application is the operator's.
+	crashes bool
 	// starts identifies the start in progress, which a stop cancels.
 	starts int
 

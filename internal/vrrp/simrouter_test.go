@@ -214,6 +214,7 @@ func (t *simTracker) step(h *simHost) Services {
 	}
 	return Services{
 		Down: t.down, New: !t.down && h.now-t.since < newFor, MayBeStarting: !t.down || h.onlyCheck || t.starting,
-		UnitStarting: t.down && !h.onlyCheck && t.starting, HasMasterHook: h.hook != noHook, HooksBusy: h.hookEnds > h.now,
+		UnitStarting: t.down && !h.onlyCheck && t.starting, Crashed: h.crashes && !h.onlyCheck,
+		HasMasterHook: h.hook != noHook, HooksBusy: h.hookEnds > h.now,
 	}
 }

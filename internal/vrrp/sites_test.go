@@ -140,7 +140,7 @@ var allEvents = []event{
 // crashLoop lets a unit of Type=simple count as active for a moment after each start. A hook's stop ends the loop.
 func crashLoop(lives, pause time.Duration) func(*simHost) {
 	return func(h *simHost) {
-		h.startFails = true
+		h.startFails, h.crashes = true, true
 		var die func()
 		step := func(to unitState, lasts time.Duration, next func()) {
 			h.setUnit(to, false)

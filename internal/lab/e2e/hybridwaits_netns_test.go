@@ -32,12 +32,6 @@ func (f *fleet) servesThrough(what string, most time.Duration, steps func()) {
 	}
 }
 
-func (f *fleet) reboot(m *netlab.Machine) {
-	f.t.Helper()
-	must(f.t, m.Shutdown(f.ctx))
-	f.bootAgain(m)
-}
-
 // newDelayedSite returns a pair under keepalived. A retired unicast peer keeps VRRP on after a migration.
 func newDelayedSite(t *testing.T) (f *fleet, lb1, lb2 *netlab.Machine) {
 	netlab.Require(t, netlab.Deploy)
@@ -63,10 +57,20 @@ func TestHybridGuideStartupDelayBesideAMember(t *testing.T) {
 		f.awaitPageFrom(lb1)
 	})
 	f.prints(lb1, "raftvip status --verbose", "hybrid, advertising")
+	// The delay covers the start of an application that nothing tracks.
+	must(t, lb1.WriteFile("/etc/systemd/system/haproxy.service.d/slow.conf", "[Service]\nExecStartPre=/bin/sleep 12\n", 0o644))
 	f.servesThrough("a reboot", time.Second, func() {
-		f.reboot(lb1)
+		must(t, lb1.Shutdown(f.ctx))
+		f.bootAgain(lb1)
 		f.awaitPageFrom(lb2)
 		f.awaitPageFrom(lb1)
+	})
+	f.run(lb1, "rm /etc/systemd/system/haproxy.service.d/slow.conf")
+	f.servesThrough("the owner's stop during the delay of the other node", time.Second, func() {
+		f.run(lb2, "systemctl restart raftvip")
+		f.prints(lb2, "raftvip status", "healthy")
+		f.run(lb1, "systemctl stop raftvip")
+		f.awaitPageFrom(lb2)
 	})
 
 	// Both boot, the preferred one later. keepalived would serve on lb2 when the delay of lb2 ends.
@@ -80,7 +84,12 @@ func TestHybridGuideStartupDelayBesideAMember(t *testing.T) {
 	for _, m := range f.machines {
 		f.prints(m, "raftvip status", "unknown: no VRRP master of 192.0.2.10 is heard")
 	}
-	f.awaitPageFrom(lb1)
+	f.eventually("a page", func() error {
+		if f.pageFrom(lb1) == nil {
+			return nil
+		}
+		return f.pageFrom(lb2)
+	})
 	if took := time.Since(booted); took < startupDelay-2*time.Second || took > startupDelay+later/2 {
 		t.Errorf("the pair has served %v after the first boot, want the delay of %v", took, startupDelay)
 	}

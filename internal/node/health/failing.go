@@ -75,6 +75,16 @@ func (h GroupReport) justStarted() string {
 	return ""
 }
 
+// delayedRouter names a virtual router in its start-up delay, or returns "". The delay may cover the start of an application.
+func (h NodeReport) delayedRouter() string {
+	for _, router := range h.VRRP {
+		if router.Delayed {
+			return "VRRP router"
+		}
+	}
+	return ""
+}
+
 // lastWorked is policy.Node.LastWorked. It leaves out the failures that have cost clients nothing.
 func (h GroupReport) lastWorked() (last policy.LastWorked) {
 	for _, s := range h.Services {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/policy"
@@ -43,6 +44,17 @@ func TestCheckOfAPortDoesNotClearAFailingScript(t *testing.T) {
 		h := GroupReport{Check: check.Report{Instances: []check.InstanceReport{script}}, Services: []api.Service{{Name: url, State: api.ServiceUp}}}
 		if got := h.lastWorked().Barring; !got.Equal(want) {
 			t.Errorf("with %s, the failure dates from %v, want %v", url, got, want)
+		}
+	}
+}
+
+func TestNodeInItsStartupDelayCountsAsJustStarted(t *testing.T) {
+	s := &state.State{Nodes: map[string]state.Node{"a": {Name: "a"}}}
+	yes := func(string) bool { return true }
+	for delayed, want := range map[bool]string{true: "VRRP router", false: ""} {
+		reports := map[string]Seen{"a": {Known: true, NodeReport: NodeReport{VRRP: map[string]VirtualRouter{"V": {Delayed: delayed}}}}}
+		if got := Candidates(s, state.DefaultGroup, "a", reports, yes, yes, false)[0].JustStarted; got != want {
+			t.Errorf("delayed %v: JustStarted = %q, want %q", delayed, got, want)
 		}
 	}
 }

@@ -100,9 +100,10 @@ type VirtualRouter struct {
 	Source netip.Addr `json:"source"`
 	// Master: it is VRRP master.
 	Master bool `json:"master,omitempty"`
-	// NoMaster and Due are those of vrrp.Member. Versions up to 1.0.0-rc.1 omit them.
+	// NoMaster, Due and Delayed are those of vrrp.Member. Versions up to 1.0.0-rc.1 omit them.
 	NoMaster bool `json:"no_master,omitempty"`
 	Due      bool `json:"due,omitempty"`
+	Delayed  bool `json:"delayed,omitempty"`
 }
 
 // faults are all reasons for which the node cannot own.
@@ -239,7 +240,7 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 			MasterDown: cmp.Or(h.Duties.MasterDown, defaultMasterDown), CheckCycle: h.Duties.CheckCycle,
 			Hooks: h.Hooks, HasMasterHook: h.Duties.MasterHook, GaveUp: h.GaveUp, Lacks: LackOf(s, id, reports).String(),
 		}
-		p.Failures, p.Penalty, p.JustStarted = h.Failures(), h.penalty(), h.justStarted()
+		p.Failures, p.Penalty, p.JustStarted = h.Failures(), h.penalty(), cmp.Or(h.justStarted(), h.delayedRouter())
 		p.Settling, p.LastWorked = display.Clean(h.Settling), h.lastWorked()
 		p.Hooks.Preparing = display.Clean(h.Hooks.Preparing)
 		if shared, differs := scores[id]; differs {
