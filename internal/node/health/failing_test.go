@@ -49,7 +49,7 @@ func TestCheckOfAPortDoesNotClearAFailingScript(t *testing.T) {
 }
 
 func TestNodeInItsStartupDelayCountsAsJustStarted(t *testing.T) {
-	s := &state.State{Nodes: map[string]state.Node{"a": {Name: "a"}}}
+	s := &state.State{Nodes: map[string]state.NodeRecord{"a": {Name: "a"}}}
 	yes := func(string) bool { return true }
 	for delayed, want := range map[bool]string{true: "VRRP router", false: ""} {
 		reports := map[string]Seen{"a": {Known: true, NodeReport: NodeReport{VRRP: map[string]VirtualRouter{"V": {Delayed: delayed}}}}}
