@@ -40,7 +40,9 @@ type respondingLAN struct {
 	t        *testing.T
 	machines []responder
 	deaf     atomic.Bool
-	frames   atomic.Int64
+	// hasAddresses makes each machine a duplicate.
+	hasAddresses atomic.Bool
+	frames       atomic.Int64
 }
 
 func responderMAC(i int) net.HardwareAddr { return net.HardwareAddr{2, 0, 0, 0, 0, byte(i)} }
@@ -58,7 +60,9 @@ func (l *respondingLAN) AskMachine(ctx context.Context, link vip.Link, mac net.H
 	if source.IsValid() && (source != ownPrefix.Addr() || link.Name != "eth0") {
 		l.t.Errorf("a request from %v on %s would change a router's cache, want %v on eth0", source, link.Name, ownPrefix.Addr())
 	}
-	if !l.machines[mac[5]].answers(source, ip) || l.deaf.Load() {
+	machine := l.machines[mac[5]]
+	machine.duplicate = machine.duplicate || l.hasAddresses.Load()
+	if !machine.answers(source, ip) || l.deaf.Load() {
 		return false, wait.Sleep(ctx, machineAnswersWithin)
 	}
 	return true, wait.Sleep(ctx, time.Millisecond)
@@ -211,4 +215,21 @@ func TestLateReplyToAnAnnouncementAnswersNoProbe(t *testing.T) {
 			t.Errorf("repliesToAnnouncement(%s) = %v, want %v", tt.name, got, tt.want)
 		}
 	}
+}
+
+func TestExcusedLinuxRouterThatTakesAnAddressIsADuplicate(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		lan := &respondingLAN{t: t, machines: []responder{{allRequests: true}}}
+		c := lan.claimAll(askingLinks[1])
+		for _, hasAddress := range []bool{false, true, false} {
+			lan.hasAddresses.Store(hasAddress)
+			for range 3 { // it answers this node's announcements in any case
+				c.judge(vip.Claim{Addr: claimedVIPs[0], MAC: responderMAC(0), Link: askingLinks[1].Index}, askingLinks[1].Name)
+				time.Sleep(conflictShown / 2)
+			}
+			if got := accused(t, c); len(got) > 0 != hasAddress {
+				t.Errorf("the router has the address: %v; the machines %v have conflicts", hasAddress, got)
+			}
+		}
+	})
 }

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -62,6 +63,17 @@ func TestMigrationCaseBehindTwoRoutersWithProxyARP(t *testing.T) {
 				t.Errorf("beside a duplicate, status has the conflicts %q, want %q", got, want)
 			}
 			f.prints(lb2, "raftvip status", "outage: ")
+
+			if excused := f.lab.Client(1); tt.router == proxyARP { // a router with a local route answers probes anyway
+				exec1(t, excused, "ip", "address", "add", documentedVIP.String(), "dev", "eth0")
+				claim(t, excused, documentedVIP)
+				f.eventually("a conflict with a router that has taken the address", func() error {
+					if got := f.claimants(lb2); !slices.Contains(got, excused.MAC(netlab.Front).String()) {
+						return fmt.Errorf("status has the conflicts %q", got)
+					}
+					return nil
+				})
+			}
 		})
 	}
 }
