@@ -105,7 +105,9 @@ func (m *mailer) run(ctx context.Context) {
 		case l := <-m.queue:
 			m.deliver(ctx, l)
 		case <-m.closed:
-			return
+			if len(m.queue) == 0 { // a mail may have come just before the close
+				return
+			}
 		case <-ctx.Done():
 			return
 		}

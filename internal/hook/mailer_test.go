@@ -11,14 +11,18 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"fmt"
+	"log/slog"
 	"math/big"
 	"net"
 	"net/mail"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -296,6 +300,26 @@ func TestRefusedMailIsDropped(t *testing.T) {
 	for end := time.Now().Add(testTimeout); len(m.queue) > 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("a mail that is refused is kept")
+		}
+	}
+}
+
+// The mail and the close can both arrive just before the loop waits.
+func TestMailJustBeforeTheCloseIsTried(t *testing.T) {
+	settings := mailTo("no port")
+	for round := range 20_000 {
+		m := newMailer(slog.New(slog.DiscardHandler), func() (config.Mail, string) { return settings, "lb1" })
+		var running sync.WaitGroup
+		var started atomic.Bool
+		running.Go(func() { started.Store(true); m.run(t.Context()) })
+		for !started.Load() {
+			runtime.Gosched()
+		}
+		m.queue <- queuedMail{}
+		m.close()
+		running.Wait()
+		if len(m.queue) > 0 {
+			t.Fatalf("round %d: run has returned without trying a queued mail", round)
 		}
 	}
 }
