@@ -52,7 +52,7 @@ func TestMigrationCaseOfARestore(t *testing.T) {
 	}
 	fresh.run(lb3, "test ! -e "+keepalivedFile)
 	giveScripts(lb3)
-	fresh.run(lb3, advised(t, said, `hint: install it.* run: (.*)`)[0])
+	fresh.run(lb3, advised(t, said, `hint: install or start it.* run: (.*)`)[0])
 	fresh.waitOwner(documentedVIP, lb3)
 	fresh.prints(lb3, "cat /run/state", "MASTER")
 
