@@ -84,7 +84,8 @@ func rolesBesidePeers(j *judge) {
 		}
 		for _, in := range j.member(g.Owner).Checks {
 			selected := slices.IndexFunc(in.Terms, func(t check.Term) bool {
-				return t.SelectsOwner && t.Kind == check.KindScript && t.Known && !t.Failing()
+				testsRole, passes := t.SelectsOwner && t.Kind == check.KindScript, t.Known && !t.Failing()
+				return testsRole && passes
 			})
 			if selected >= 0 && includes(g, in.Name) {
 				j.Add(vrrpPeerUnselected, g.Owner, "%s serves %s, but script %s selects %s", peer, named(g.Addresses), in.Terms[selected].Name, g.Owner).Groups = []string{g.Name}
