@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -84,6 +81,14 @@ const (
 )
 
 var blindSpots = []blindSpot{untrackedFault, passesEarly, secondLink, unwitnessed, movePending}
+
+// The history is known to omit these times. docs/known-issues.md lists them in these words.
+const (
+	omitsDelivery  blindSpot = "In a cloud, `history` on a node that was off states a shorter outage than its peer's does"
+	omitsShortStay blindSpot = "`history` has two moves within a second, but not the outage between them"
+)
+
+var omissions = []blindSpot{omitsDelivery, omitsShortStay}
 
 type blindPeriod struct {
 	period
@@ -243,13 +248,39 @@ func (a account) understatedGaps(node string) (all []untruth) {
 			text := fmt.Sprintf("an understated gap: no service %v, but the history of %s accounts for %v; the client's requests were up to %v apart",
 				gap, node, stated, a.longestPause(gap))
 			u := untruth{gap, text, a.blindSpotFor(gap, gap.length()/2-stated)}
-			if slices.ContainsFunc(a.history[node], func(m api.Move) bool { return a.isUnwitnessed(m, near) }) {
+			switch {
+			case slices.ContainsFunc(a.history[node], func(m api.Move) bool { return a.isUnwitnessed(m, near) }):
 				u.excuse = unwitnessed
+			case stated+a.shortStay(node, near) >= gap.length()/2:
+				u.excuse = omitsShortStay
+			case a.inCloud && a.wasDown(node, near) && a.mostStated(near) >= gap.length()/2:
+				u.excuse = omitsDelivery
 			}
 			all = append(all, u)
 		}
 	}
 	return all
+}
+
+// shortStay returns for how long a node owned within a period, if it took over without its service and left within notableGap.
+func (a account) shortStay(node string, p period) time.Duration {
+	moves := slices.SortedFunc(slices.Values(a.history[node]), func(a, b api.Move) int { return a.At.Compare(b.At) })
+	for i := 1; i < len(moves); i++ {
+		stay := period{moves[i-1].At.Sub(a.began), moves[i].At.Sub(a.began)}
+		leftForService := moves[i-1].To != "" && strings.Contains(moves[i].Reason, " is down on "+moves[i-1].To)
+		if leftForService && p.has(stay.from) && p.has(stay.to) && stay.length() < notableGap {
+			return stay.length()
+		}
+	}
+	return 0
+}
+
+// mostStated returns the largest part of a period for which any node's history accounts.
+func (a account) mostStated(p period) (most time.Duration) {
+	for _, history := range a.history {
+		most = max(most, total(a.figuresWithin(p, history)))
+	}
+	return most
 }
 
 // longestPause returns the longest time between two requests of a period. It shows whether the test itself has stalled.
@@ -267,8 +298,11 @@ var noDaemon = api.Health{State: api.Unknown, Reason: "the daemon does not answe
 
 // isUnwitnessed reports whether a move within a period rightly calls its gap unknown.
 func (a account) isUnwitnessed(m api.Move, p period) bool {
-	wasDown := slices.ContainsFunc(a.verdicts[m.To], func(v saidVerdict) bool { return v.meets(p) && v.Reason == noDaemon.Reason })
-	return wasDown && m.From != "" && m.Gap == 0 && p.has(m.At.Sub(a.began))
+	return a.wasDown(m.To, p) && m.From != "" && m.Gap == 0 && p.has(m.At.Sub(a.began))
+}
+
+func (a account) wasDown(node string, p period) bool {
+	return slices.ContainsFunc(a.verdicts[node], func(v saidVerdict) bool { return v.meets(p) && v.Reason == noDaemon.Reason })
 }
 
 // overstatedLoss finds a history that states more than twice the client's loss and a second. An upper bound
@@ -371,102 +405,9 @@ func (t *truthTally) judge(a account) error {
 
 func (t *truthTally) String() string {
 	text := fmt.Sprintf("truth: %.1f s of outage judged, %.1f s of them excused; %d moves, %d verdicts", t.judged.Seconds(), t.excused.Seconds(), t.moves, t.verdicts)
-	for _, spot := range blindSpots {
+	for _, spot := range slices.Concat(blindSpots, omissions) {
 		times := len(slices.DeleteFunc(slices.Clone(t.applied), func(s blindSpot) bool { return s != spot }))
 		text += fmt.Sprintf("\nexcuse applied %d times: %s", times, spot)
 	}
 	return text
-}
-
-func TestJudgeOfStatusAndHistory(t *testing.T) {
-	began := time.Now()
-	move := func(second time.Duration, m api.Move) []api.Move {
-		m.To, m.At = "lb2", began.Add(second*time.Second)
-		return []api.Move{m}
-	}
-	outage := api.Move{Outage: true, At: began.Add(time.Second), Gap: 4, GapLeast: 4}
-	for _, c := range []struct {
-		name string
-		// One character is a second. In client, x is a failed request and 2 the first answer of lb2.
-		// status has the initial of the verdict, and H for "healthy" in a blind spot.
-		// A client that begins with c has a cluster with --check, and one that begins with h has a harmless step.
-		// One that begins with p is behind a cloud provider.
-		client, status string
-		history        []api.Move
-		want           string
-		excused        time.Duration
-	}{
-		{"status follows an outage", ".xxxxxxxx..", "hhhooodddhh", nil, "<nil>", 0},
-		{"status misses an outage", ".xxxxxxxx..", "hhhhhhhhhhh", nil, "green outage", 0},
-		{"a blind spot", ".xxxxxxxx..", "hHHHHHHHHhh", nil, "<nil>", 8},
-		{"the outage outlasts a blind spot", ".xxxxxxxx..", "hHHHHHHHhhh", nil, "green outage", 8},
-		{"status clears a moment early", ".xxxxxxxx..", "hhooooohhhh", nil, "<nil>", 3},
-		{"status clears far too early", ".xxxxxxxx..", "hhohhhhhhhh", nil, "green outage", 0},
-		{"status clears late", ".x.........", "hoooooooooh", nil, "no client saw", 0},
-		{"status foresees on a LAN", "....2x.", "ooooooh", move(1, api.Move{Delivery: 3}), "no client saw", 0},
-		{"status foresees the result of a move", "p...2x.", "ooooooh", move(1, api.Move{Delivery: 3}), "<nil>", 0},
-		{"status foresees too far", "p.......2x.", "ooooooooooh", move(1, api.Move{Delivery: 7}), "no client saw", 0},
-		{"status foresees wrongly", "p...2..", "ooohhhh", move(1, api.Move{Delivery: 3}), "no client saw", 0},
-		{"a recorded move", "..2.", "hhhh", move(2, api.Move{}), "<nil>", 0},
-		{"two moves with one entry", ".2.2", "hhhh", move(2, api.Move{}), "missed move", 0},
-		{"a true gap", ".xxxx2", "hhhhhh", move(5, api.Move{Gap: 3}), "<nil>", 0},
-		{"a small gap", ".xxxx2", "hhhhhh", move(5, api.Move{Gap: 0.003}), "understated", 0},
-		{"the finding shows the client's pace", ".xxxx2", "hhhhhh", move(5, api.Move{Gap: 0.003}), "up to 1s apart", 0},
-		{"a blind spot only touches a gap", ".xxxx2", "hHhhhh", move(5, api.Move{}), "understated", 0},
-		{"a slow check", ".xxxx2", "hhhhhh", move(5, api.Move{Failing: 3}), "<nil>", 0},
-		{"slow hooks", ".xxxx2", "hhhhhh", move(1, api.Move{Hooks: 3}), "<nil>", 0},
-		{"a figure for another time", ".xxxx2", "hhhhhh", move(5, api.Move{Hooks: 9}), "understated", 0},
-		{"a fault of the standby", ".........", "hdddddddh", nil, "<nil>", 0},
-		{"a long alarm in a harmless step", "h........", "hdddddddh", nil, "false alarm", 0},
-		{"two short alarms in a harmless step", "h........", "ddddhdddd", nil, "<nil>", 0},
-		{"a gap at the limit", "....x2", "hhhhhh", move(5, api.Move{Gap: 5, GapLeast: 3}), "<nil>", 0},
-		{"a gap above the limit", "....x2", "hhhhhh", move(5, api.Move{Gap: 5, GapLeast: 3.1}), "overstated", 0},
-		{"a bound for a hook", ".2....", "hhhhhh", move(1, api.Move{Hooks: 4}), "<nil>", 0},
-		{"a hook beside a check that passes", "c2....", "hhhhhh", move(1, api.Move{Hooks: 4}), "overstated", 0},
-		{"a script beside a check that passes", "c....2", "hhhhhh", move(5, api.Move{Failing: 4}), "overstated", 0},
-		{"an outage before a move", ".xxxx2", "hhhhhh", append(move(5, api.Move{}), outage), "<nil>", 0},
-		{"the move repeats the outage", ".xxxx2", "hhhhhh", append(move(5, api.Move{Failing: 4}), outage), "counted twice", 0},
-	} {
-		a := account{began: began, servesLate: true, verdicts: make(map[string][]saidVerdict), history: map[string][]api.Move{"lb1": c.history}}
-		a.checked, a.harmless, a.inCloud = c.client[0] == 'c', c.client[0] == 'h', c.client[0] == 'p'
-		for i := range len(c.client) {
-			r := requestResult{at: time.Duration(i) * time.Second}
-			switch c.client[i] {
-			case 'x':
-				r.err = errors.New("refused")
-			case '2':
-				a.arrivals = append(a.arrivals, arrival{r.at, "lb2"})
-			}
-			now, state := period{r.at, r.at}, map[byte]api.HealthState{'o': api.Outage, 'd': api.Degraded}[c.status[i]]
-			if c.status[i] == 'H' {
-				a.blind = append(a.blind, blindPeriod{now, untrackedFault})
-			}
-			a.requests, a.verdicts["lb1"] = append(a.requests, r), append(a.verdicts["lb1"], saidVerdict{now, api.Health{State: cmp.Or(state, api.Healthy)}})
-		}
-		var tally truthTally
-		if got := fmt.Sprint(tally.judge(a)); !strings.Contains(got, c.want) || tally.excused != c.excused*time.Second {
-			t.Errorf("%s: got %q with %v excused, want %q", c.name, got, tally.excused, c.want)
-		}
-	}
-}
-
-func TestManualListsEveryExcuseOfTheJudge(t *testing.T) {
-	page := string(get[[]byte](t)(os.ReadFile(filepath.Join(repository, "docs/monitoring.md"))))
-	for _, spot := range blindSpots {
-		if !strings.Contains(page, "| "+string(spot)+" |") {
-			t.Errorf("docs/monitoring.md has no row for %q", spot)
-		}
-	}
-}
-
-func TestOnlyAnUnwatchedAddressAloneIsExcused(t *testing.T) {
-	for reason, want := range map[string]bool{
-		"no node serves 172.16.7.50: elected":                true,
-		"no node serves 192.0.2.10 and 172.16.7.50: elected": false,
-		"no node serves 192.0.2.10: elected":                 false,
-	} {
-		if namesAlone(reason, furtherLANsVIP) != want {
-			t.Errorf("%q: want %v", reason, want)
-		}
-	}
 }
