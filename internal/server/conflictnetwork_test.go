@@ -28,10 +28,17 @@ var (
 )
 
 // A responder is a machine on the LAN. It answers requests, or also probes, for every address; a duplicate has the virtual ones.
-type responder struct{ allRequests, allProbes, duplicate bool }
+// One that is filtered lies behind a switch that drops probes.
+type responder struct{ allRequests, allProbes, duplicate, filtered bool }
 
 func (r responder) answers(source, ip netip.Addr) bool {
-	return r.allProbes || r.allRequests && source.IsValid() || r.duplicate && slices.Contains(claimedVIPs, ip)
+	switch {
+	case r.filtered && !source.IsValid():
+		return false
+	case r.duplicate && slices.Contains(claimedVIPs, ip):
+		return source != ip // Linux ignores a request from its own address
+	}
+	return r.allProbes || r.allRequests && source.IsValid()
 }
 
 // A respondingLAN is a Host whose machines answer in their order. The last byte of a MAC address is the machine's index.
@@ -43,6 +50,9 @@ type respondingLAN struct {
 	// hasAddresses makes each machine a duplicate.
 	hasAddresses atomic.Bool
 	frames       atomic.Int64
+	// The node serves the addresses on the link servesOn, until it has released them.
+	servesOn string
+	released atomic.Bool
 }
 
 func responderMAC(i int) net.HardwareAddr { return net.HardwareAddr{2, 0, 0, 0, 0, byte(i)} }
@@ -57,8 +67,11 @@ func (l *respondingLAN) ProbeConflict(ctx context.Context, _ string, ip netip.Ad
 }
 
 func (l *respondingLAN) AskMachine(ctx context.Context, link vip.Link, mac net.HardwareAddr, source, ip netip.Addr) (bool, error) {
-	if source.IsValid() && (source != ownPrefix.Addr() || link.Name != "eth0") {
-		l.t.Errorf("a request from %v on %s would change a router's cache, want %v on eth0", source, link.Name, ownPrefix.Addr())
+	if source.IsValid() && source != ip {
+		l.t.Errorf("a router's reply to a request from %v would replace the neighbour %v in this node's cache", source, ip)
+	}
+	if source.IsValid() && (l.released.Load() || link.Name != l.servesOn) {
+		l.t.Errorf("an announcement of %v on %s would take clients from its owner", ip, link.Name)
 	}
 	machine := l.machines[mac[5]]
 	machine.duplicate = machine.duplicate || l.hasAddresses.Load()
@@ -72,15 +85,14 @@ func (*respondingLAN) NewConflictListener(*slog.Logger, func(vip.Claim)) Conflic
 	return nil
 }
 
-type idleKeeper struct{}
-
-func (idleKeeper) Serves(int, netip.Addr) bool { return true }
-func (idleKeeper) Defend(int, netip.Addr)      {}
+func (l *respondingLAN) Serves(int, netip.Addr) bool { return !l.released.Load() }
+func (*respondingLAN) Defend(int, netip.Addr)        {}
 
 // claimAll runs a detector, and lets each machine claim both addresses on a link.
 func (l *respondingLAN) claimAll(link vip.Link) *ConflictDetector {
+	l.servesOn = link.Name
 	c := NewConflictDetector(ConflictConfig{
-		Log: slog.New(slog.DiscardHandler), Keeper: idleKeeper{}, Host: l,
+		Log: slog.New(slog.DiscardHandler), Keeper: l, Host: l,
 		Member:    func(string) string { return "" },
 		Took:      func() time.Duration { return boottime.Now() - time.Minute },
 		IsVirtual: func(ip netip.Addr) bool { return slices.Contains(claimedVIPs, ip) },
@@ -112,7 +124,7 @@ func accused(t *testing.T, c *ConflictDetector) (indexes []int) {
 	return slices.Compact(indexes)
 }
 
-func TestOnlyMachinesThatAnswerForEveryAddressAreExcused(t *testing.T) {
+func TestOnlyRoutersWithProxyARPAreExcused(t *testing.T) {
 	router, linux, duplicate := responder{allProbes: true}, responder{allRequests: true}, responder{duplicate: true}
 	for _, tt := range []struct {
 		name     string
@@ -128,6 +140,7 @@ func TestOnlyMachinesThatAnswerForEveryAddressAreExcused(t *testing.T) {
 		{"a duplicate before the routers", []responder{duplicate, router, linux}, []int{0}},
 		{"a duplicate after the routers", []responder{router, linux, duplicate}, []int{2}},
 		{"a Linux router that has the address", []responder{linux, {allRequests: true, duplicate: true}}, []int{1}},
+		{"a duplicate that gets no probes", []responder{linux, {duplicate: true, filtered: true}}, []int{1}},
 		{"a machine that only claims", []responder{router, {}}, []int{1}},
 	} {
 		for _, link := range askingLinks {
@@ -156,6 +169,19 @@ func TestRouterThatMissedItsTestIsTestedAgain(t *testing.T) {
 		time.Sleep(3 * probeEvery)
 		if got := accused(t, c); len(got) > 0 {
 			t.Errorf("the machines %v have conflicts, want none", got)
+		}
+	})
+}
+
+func TestNodeThatHasReleasedAnAddressDoesNotAnnounceItToARouter(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		lan := &respondingLAN{t: t, machines: slices.Repeat([]responder{{allRequests: true}}, 2)}
+		c := lan.claimAll(askingLinks[1])
+		time.Sleep(machineAnswersWithin) // during the test of the first router
+		lan.released.Store(true)
+		time.Sleep(3 * time.Second)
+		if got := accused(t, c); len(got) != 1 {
+			t.Errorf("the machines %v have conflicts, want the one that was not tested in time", got)
 		}
 	})
 }

@@ -46,6 +46,11 @@ func TestMigrationCaseBehindTwoRoutersWithProxyARP(t *testing.T) {
 				must(t, f.lab.Delay(f.lab.Client(2), m.Host, 2*time.Millisecond))
 			}
 			lb1, lb2, duplicate := f.machines[0], f.machines[1], f.lab.Client(3)
+			// A router's reply for any of these addresses would send a backend's traffic to that router.
+			const backendMAC = "02:00:00:00:0b:0b"
+			f.runAll("for i in $(seq 21 127); do ip neigh add 192.0.2.$i lladdr " + backendMAC + " dev eth0 nud stale || true; done")
+			backends := func(m *netlab.Machine) int { return strings.Count(f.run(m, "ip neigh"), backendMAC) }
+			before := []int{backends(lb1), backends(lb2)}
 
 			if out := f.run(lb1, joinCommand.FindString(f.run(lb2, "raftvip migrate"))+" 2>&1"); !strings.Contains(out, "The migration is complete") {
 				t.Errorf("migrate on the second machine did not complete:\n%s", out)
@@ -54,6 +59,11 @@ func TestMigrationCaseBehindTwoRoutersWithProxyARP(t *testing.T) {
 			time.Sleep(12 * time.Second)
 			if got := f.claimants(lb2); len(got) > 0 {
 				t.Errorf("after the migration, status has the conflicts %q, want none", got)
+			}
+			after := []int{backends(lb1), backends(lb2)}
+			keptAll := slices.Equal(after, before) && !slices.Contains(before, 0)
+			if tt.router == proxyARP && !keptAll { // a router with a local route answers the nodes' own requests at once anyway
+				t.Errorf("the nodes knew %v neighbours before the migration, and know %v of them now", before, after)
 			}
 
 			exec1(t, duplicate, "sh", "-ec", tt.duplicate+"\nip address add "+documentedVIP.String()+" dev eth0")
