@@ -68,6 +68,25 @@ func TestStartupDelayEndsWithAnotherMembers(t *testing.T) {
 	}
 }
 
+func TestOwnerInItsStartupDelayLetsAPeerPreempt(t *testing.T) {
+	const delay = 20 * time.Second
+	r := newRig(t)
+	r.conf.Instances[0].VRRP.StartupDelay, r.clock = delay, 3*time.Second
+	r.state.Instances, r.known = placement.InstancesOf(r.conf), map[string][]Member{"V": {{Master: true}}}
+	r.turn(false, true, false)
+	r.last().become(vrrpcompat.Backup)
+	own := r.routers["V"].priority
+	r.turn(true, false, true)
+	if got := r.routers["V"].priority; got != lowestPriority || !r.last().st.Entitled {
+		t.Errorf("in the delay: priority %d, may become master: %v; want %d and true", got, r.last().st.Entitled, lowestPriority)
+	}
+	r.clock = delay
+	r.turn(true, false, true)
+	if got := r.routers["V"].priority; got != own || own == lowestPriority {
+		t.Errorf("after the delay: priority %d, want the file's", got)
+	}
+}
+
 func TestMemberReportsThatItHearsNoMaster(t *testing.T) {
 	const now = 10 * time.Second
 	heard := func(ago time.Duration) vrrpnet.Speaker {

@@ -76,3 +76,8 @@ func (h *Hybrid) updatePeers() {
 func (p *virtualRouter) started(now time.Duration) bool {
 	return now >= p.silentUntil || p.startedByMember
 }
+
+// startsEarly reports whether only a member has ended the delays. They may cover the start of an application, so any peer may preempt meanwhile.
+func (p *virtualRouter) startsEarly(now time.Duration) bool {
+	return now < p.silentUntil && p.startedByMember
+}

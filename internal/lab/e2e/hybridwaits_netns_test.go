@@ -124,6 +124,31 @@ func TestHybridGuideStartupDelayBesideKeepalivedAlone(t *testing.T) {
 	}
 }
 
+func TestHybridGuideStartupDelayLeavesTheAddressToAPeer(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	f := newFleet(t, 3)
+	must(t, f.lab.RouteVia(f.ctx, f.lab.Client(0)))
+	f.installPatient()
+	lb1, lb2, peer := f.machines[0], f.machines[1], f.machines[2]
+	f.startNamingHAProxy()
+	f.writeHybridFiles("", peer, lb1, lb2)
+	f.found(f.machines[:2], "")
+	f.awaitPageFrom(lb1)
+
+	// The delay covers the start of an application that nothing tracks.
+	must(t, lb2.WriteFile(ownFile, delaysStart+f.run(lb2, "cat "+ownFile), 0o640))
+	f.run(lb2, "systemctl stop haproxy; systemctl restart raftvip")
+	f.prints(lb2, "raftvip status", "healthy")
+	f.servesThrough("the owner's stop during the delay of the other node", 5*time.Second, func() {
+		f.run(lb1, "systemctl stop raftvip")
+		f.awaitPageFrom(peer)
+	})
+	f.servesThrough("the end of the delay", time.Second, func() {
+		f.run(lb2, "systemctl start haproxy")
+		f.awaitPageFrom(lb2)
+	})
+}
+
 // newAppSite serves the page of lb1 from the unit app, whose further lines are given. /root/broken makes it fail.
 func newAppSite(t *testing.T, lines, unit string) (f *fleet, lb1, lb2 *netlab.Machine) {
 	f, lb1, lb2 = newHybridSite(t, lines)
