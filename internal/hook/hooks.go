@@ -99,7 +99,6 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 	h.once(ctx, h.File().Startup)
 	h.Started()
 	var notifiers sync.WaitGroup
-	defer notifiers.Wait()
 	notifiers.Go(func() { h.mailer.run(final) })
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -128,6 +127,7 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 	}
 	h.mailer.close()
 	h.record.flush()
+	notifiers.Wait() // not deferred, because the timer that ends it must still run
 }
 
 // wanted reports whether any notification is configured.

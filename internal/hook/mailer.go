@@ -198,12 +198,16 @@ func send(ctx context.Context, m config.Mail, l queuedMail) error {
 		security.InsecureSkipVerify = true // better than in clear, as between mail servers (RFC 7435)
 	}
 	// The library does not close the connection after an error.
-	var conn net.Conn
-	dial := func(ctx context.Context, network, address string) (c net.Conn, err error) {
+	sending, done := context.WithCancel(ctx)
+	defer done()
+	dial := func(ctx context.Context, network, address string) (conn net.Conn, err error) {
 		if m.TLS == config.TLSImplicit {
 			conn, err = (&tls.Dialer{Config: security}).DialContext(ctx, network, address)
 		} else {
 			conn, err = new(net.Dialer).DialContext(ctx, network, address)
+		}
+		if err == nil {
+			context.AfterFunc(sending, func() { conn.Close() }) // also ends the wait for the greeting
 		}
 		return conn, err
 	}
@@ -223,10 +227,6 @@ func send(ctx context.Context, m config.Mail, l queuedMail) error {
 		return err
 	}
 	session, err := client.DialToSMTPClientWithContext(ctx)
-	if conn != nil {
-		defer conn.Close()
-		defer context.AfterFunc(ctx, func() { conn.Close() })()
-	}
 	if err != nil {
 		return fmt.Errorf("connect to %s: %w", m.Server, err)
 	}

@@ -27,6 +27,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
@@ -332,4 +333,23 @@ func TestMailWithARefusedRecipient(t *testing.T) {
 	startMailer(t, settings).queue <- queuedMail{subject: "failover", at: time.Now()}
 	oneMail(t, s, "RCPT TO:<ops@example.com>", "failover")
 	oneMail(t, s, "RCPT TO:<two@example.com>", "failover")
+}
+
+func TestHangingMailServerDelaysAStopWithinALimit(t *testing.T) {
+	testutil.Long(t)
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	b := newBench(t, at(0, 0), func(c *config.Config) {
+		c.Mail = mailTo(ln.Addr().String())
+		c.Mail.Timeout = stopbudget.Hooks * 3 / 4
+	})
+	for range 3 {
+		b.mailer.enqueue(master(100))
+	}
+	if took := b.end(); took > stopbudget.Hooks*3/2 {
+		t.Errorf("the stop took %v, want about %v", took, stopbudget.Hooks)
+	}
 }
