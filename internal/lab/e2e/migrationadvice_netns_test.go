@@ -34,6 +34,31 @@ func (f *fleet) migrateBoth(flags string) string {
 	return said
 }
 
+func TestMigrationCaseOfAKeepalivedThatRunsAgain(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	f, lb1, _ := newPairFleet(t)
+	f.startNamingHAProxy()
+	for _, m := range f.machines {
+		must(t, m.WriteFile("/root/role", "#!/bin/sh\nif [ $3 = MASTER ]; then systemctl start haproxy; else systemctl stop haproxy; fi\n", 0o755))
+	}
+	f.keepalivedPair(documentedVIP, "script_user root", "notify /root/role")
+	f.startKeepalived(documentedVIP)
+	f.migrateBoth("")
+	f.awaitPageFrom(lb1)
+	f.run(lb1, "rm /etc/systemd/system/keepalived.service.d/zz*; systemctl daemon-reload; systemctl enable --now keepalived")
+	f.prints(lb1, "raftvip status", "stop and disable it")
+	f.prints(lb1, "journalctl -u keepalived", "Entering MASTER STATE")
+	f.awaitPageFrom(lb1)
+
+	commands := advised(t, f.run(lb1, "raftvip status || true"), `(?s)first run (raftvip drain \w+).*afterwards run (raftvip undrain \w+)`)
+	f.servesThrough("the hint", 2*time.Second, func() {
+		f.run(lb1, commands[0]+"; systemctl disable --now keepalived; "+commands[1])
+		f.awaitHealthyPair()
+		f.awaitPageFrom(lb1)
+		f.keepsServing(lb1)
+	})
+}
+
 // restartBothUnnoticed restarts raftvip on one machine after the other.
 func (f *fleet) restartBothUnnoticed(vip netip.Addr) {
 	f.t.Helper()
