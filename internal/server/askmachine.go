@@ -27,7 +27,6 @@ const (
 )
 
 // AskMachine sends one frame to a MAC address, and reports whether that machine answers for addr.
-// With addr as its source, the frame is an announcement, which only the owner may send.
 func (Linux) AskMachine(ctx context.Context, link vip.Link, mac net.HardwareAddr, source, addr netip.Addr) (bool, error) {
 	etherType := unix.ETH_P_ARP
 	if addr.Is6() {
@@ -60,8 +59,7 @@ func (Linux) AskMachine(ctx context.Context, link vip.Link, mac net.HardwareAddr
 		case err != nil:
 			return false, fmt.Errorf("receive on %s: %w", link.Name, err)
 		}
-		from, claims := neighbor.Claimant(buf[:n], addr)
-		if claims && bytes.Equal(from, mac) && (source == addr || !repliesToAnnouncement(buf[:n], addr)) {
+		if from, claims := neighbor.Claimant(buf[:n], addr); claims && bytes.Equal(from, mac) && !repliesToAnnouncement(buf[:n], addr) {
 			return true, nil
 		}
 	}

@@ -74,7 +74,7 @@ var (
 	DiskFull           = kind("disk-full", degraded, 0, "free space on the file system of its data directory")
 	OwnAddressLost     = kind("own-address-lost", degraded, 0, "repair the network configuration of NODE; if the loss is intended, restart raftvip there")
 	lvsNotRunning      = kind("lvs-not-running", degraded, 0, "")
-	keepalivedRuns     = kind("keepalived-runs", degraded, 0, "first run raftvip drain NODE, because keepalived runs its hooks when it stops; if keepalived has no other work, stop and disable it; otherwise give it a file of its own without those vrrp_instance blocks, because raftvip may read the present file; afterwards run raftvip undrain NODE")
+	keepalivedRuns     = kind("keepalived-runs", degraded, 0, "if keepalived has no other work, stop and disable it; otherwise give it a file of its own without those vrrp_instance blocks, because raftvip may read the present file; if those blocks have hooks, keepalived runs them as it stops, so restart raftvip right afterwards")
 	vrrpNoOwner        = kind("vrrp-peer-no-owner", degraded, 5, "").fails("owner")
 	vrrpOwnerUnknown   = kind("vrrp-peer-owner-unknown", degraded, 6, "").fails("owner")
 	notRemoved         = kind("not-removed", degraded, 7, "only the guard keeps them silent; see the log of NODE, or take the interface down").fails("address")

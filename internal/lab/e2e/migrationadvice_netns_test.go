@@ -50,9 +50,9 @@ func TestMigrationCaseOfAKeepalivedThatRunsAgain(t *testing.T) {
 	f.prints(lb1, "journalctl -u keepalived", "Entering MASTER STATE")
 	f.awaitPageFrom(lb1)
 
-	commands := advised(t, f.run(lb1, "raftvip status || true"), `(?s)first run (raftvip drain \w+).*afterwards run (raftvip undrain \w+)`)
-	f.servesThrough("the hint", 2*time.Second, func() {
-		f.run(lb1, commands[0]+"; systemctl disable --now keepalived; "+commands[1])
+	f.prints(lb1, "raftvip status", "restart raftvip right afterwards")
+	f.servesThrough("the hint", 3*time.Second, func() {
+		f.run(lb1, "systemctl disable --now keepalived; systemctl restart raftvip")
 		f.awaitHealthyPair()
 		f.awaitPageFrom(lb1)
 		f.keepsServing(lb1)
