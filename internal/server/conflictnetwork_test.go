@@ -27,18 +27,11 @@ var (
 	}
 )
 
-// A responder is a machine on the LAN. It answers requests, or also probes, for every address; a duplicate has the virtual ones.
-// One that is filtered lies behind a switch that drops probes.
-type responder struct{ allRequests, allProbes, duplicate, filtered bool }
+// A responder is a machine on the LAN. A router answers probes for every address, and a duplicate for the virtual ones.
+type responder struct{ allProbes, duplicate bool }
 
-func (r responder) answers(source, ip netip.Addr) bool {
-	switch {
-	case r.filtered && !source.IsValid():
-		return false
-	case r.duplicate && slices.Contains(claimedVIPs, ip):
-		return source != ip // Linux ignores a request from its own address
-	}
-	return r.allProbes || r.allRequests && source.IsValid()
+func (r responder) answers(ip netip.Addr) bool {
+	return r.allProbes || r.duplicate && slices.Contains(claimedVIPs, ip)
 }
 
 // A respondingLAN is a Host whose machines answer in their order. The last byte of a MAC address is the machine's index.
@@ -47,35 +40,25 @@ type respondingLAN struct {
 	t        *testing.T
 	machines []responder
 	deaf     atomic.Bool
-	// hasAddresses makes each machine a duplicate.
-	hasAddresses atomic.Bool
-	frames       atomic.Int64
-	// The node serves the addresses on the link servesOn, until it has released them.
-	servesOn string
-	released atomic.Bool
+	frames   atomic.Int64
 }
 
 func responderMAC(i int) net.HardwareAddr { return net.HardwareAddr{2, 0, 0, 0, 0, byte(i)} }
 
 func (l *respondingLAN) ProbeConflict(ctx context.Context, _ string, ip netip.Addr) (net.HardwareAddr, bool, error) {
 	l.frames.Add(1)
-	first := slices.IndexFunc(l.machines, func(r responder) bool { return r.answers(netip.Addr{}, ip) })
+	first := slices.IndexFunc(l.machines, func(r responder) bool { return r.answers(ip) })
 	if first < 0 || l.deaf.Load() {
 		return nil, false, wait.Sleep(ctx, 600*time.Millisecond)
 	}
 	return responderMAC(first), true, wait.Sleep(ctx, time.Millisecond)
 }
 
-func (l *respondingLAN) AskMachine(ctx context.Context, link vip.Link, mac net.HardwareAddr, source, ip netip.Addr) (bool, error) {
-	if source.IsValid() && source != ip {
+func (l *respondingLAN) AskMachine(ctx context.Context, _ vip.Link, mac net.HardwareAddr, source, ip netip.Addr) (bool, error) {
+	if source.IsValid() {
 		l.t.Errorf("a router's reply to a request from %v would replace the neighbour %v in this node's cache", source, ip)
 	}
-	if source.IsValid() && (l.released.Load() || link.Name != l.servesOn) {
-		l.t.Errorf("an announcement of %v on %s would take clients from its owner", ip, link.Name)
-	}
-	machine := l.machines[mac[5]]
-	machine.duplicate = machine.duplicate || l.hasAddresses.Load()
-	if !machine.answers(source, ip) || l.deaf.Load() {
+	if !l.machines[mac[5]].answers(ip) || l.deaf.Load() {
 		return false, wait.Sleep(ctx, machineAnswersWithin)
 	}
 	return true, wait.Sleep(ctx, time.Millisecond)
@@ -85,14 +68,15 @@ func (*respondingLAN) NewConflictListener(*slog.Logger, func(vip.Claim)) Conflic
 	return nil
 }
 
-func (l *respondingLAN) Serves(int, netip.Addr) bool { return !l.released.Load() }
-func (*respondingLAN) Defend(int, netip.Addr)        {}
+type idleKeeper struct{}
+
+func (idleKeeper) Serves(int, netip.Addr) bool { return true }
+func (idleKeeper) Defend(int, netip.Addr)      {}
 
 // claimAll runs a detector, and lets each machine claim both addresses on a link.
 func (l *respondingLAN) claimAll(link vip.Link) *ConflictDetector {
-	l.servesOn = link.Name
 	c := NewConflictDetector(ConflictConfig{
-		Log: slog.New(slog.DiscardHandler), Keeper: l, Host: l,
+		Log: slog.New(slog.DiscardHandler), Keeper: idleKeeper{}, Host: l,
 		Member:    func(string) string { return "" },
 		Took:      func() time.Duration { return boottime.Now() - time.Minute },
 		IsVirtual: func(ip netip.Addr) bool { return slices.Contains(claimedVIPs, ip) },
@@ -124,8 +108,8 @@ func accused(t *testing.T, c *ConflictDetector) (indexes []int) {
 	return slices.Compact(indexes)
 }
 
-func TestOnlyRoutersWithProxyARPAreExcused(t *testing.T) {
-	router, linux, duplicate := responder{allProbes: true}, responder{allRequests: true}, responder{duplicate: true}
+func TestOnlyMachinesThatAnswerForEveryAddressAreExcused(t *testing.T) {
+	router, duplicate := responder{allProbes: true}, responder{duplicate: true}
 	for _, tt := range []struct {
 		name     string
 		machines []responder
@@ -134,14 +118,10 @@ func TestOnlyRoutersWithProxyARPAreExcused(t *testing.T) {
 		{"one router", []responder{router}, nil},
 		{"two routers", []responder{router, router}, nil},
 		{"six routers", slices.Repeat([]responder{router}, 6), nil},
-		{"one Linux router", []responder{linux}, nil},
-		{"two Linux routers", []responder{linux, linux}, nil},
 		{"a duplicate", []responder{duplicate}, []int{0}},
-		{"a duplicate before the routers", []responder{duplicate, router, linux}, []int{0}},
-		{"a duplicate after the routers", []responder{router, linux, duplicate}, []int{2}},
-		{"a Linux router that has the address", []responder{linux, {allRequests: true, duplicate: true}}, []int{1}},
-		{"a duplicate that gets no probes", []responder{linux, {duplicate: true, filtered: true}}, []int{1}},
-		{"a machine that only claims", []responder{router, {}}, []int{1}},
+		{"a duplicate before the routers", []responder{duplicate, router, router}, []int{0}},
+		{"a duplicate after the routers", []responder{router, router, duplicate}, []int{2}},
+		{"a machine that answers no probe, as with the proxy ARP of Linux", []responder{router, {}}, []int{1}},
 	} {
 		for _, link := range askingLinks {
 			t.Run(tt.name+" on "+link.Name, func(t *testing.T) {
@@ -169,19 +149,6 @@ func TestRouterThatMissedItsTestIsTestedAgain(t *testing.T) {
 		time.Sleep(3 * probeEvery)
 		if got := accused(t, c); len(got) > 0 {
 			t.Errorf("the machines %v have conflicts, want none", got)
-		}
-	})
-}
-
-func TestNodeThatHasReleasedAnAddressDoesNotAnnounceItToARouter(t *testing.T) {
-	testutil.Synctest(t, func(t *testing.T) {
-		lan := &respondingLAN{t: t, machines: slices.Repeat([]responder{{allRequests: true}}, 2)}
-		c := lan.claimAll(askingLinks[1])
-		time.Sleep(machineAnswersWithin) // during the test of the first router
-		lan.released.Store(true)
-		time.Sleep(3 * time.Second)
-		if got := accused(t, c); len(got) != 1 {
-			t.Errorf("the machines %v have conflicts, want the one that was not tested in time", got)
 		}
 	})
 }
@@ -241,21 +208,4 @@ func TestLateReplyToAnAnnouncementAnswersNoProbe(t *testing.T) {
 			t.Errorf("repliesToAnnouncement(%s) = %v, want %v", tt.name, got, tt.want)
 		}
 	}
-}
-
-func TestExcusedLinuxRouterThatTakesAnAddressIsADuplicate(t *testing.T) {
-	testutil.Synctest(t, func(t *testing.T) {
-		lan := &respondingLAN{t: t, machines: []responder{{allRequests: true}}}
-		c := lan.claimAll(askingLinks[1])
-		for _, hasAddress := range []bool{false, true, false} {
-			lan.hasAddresses.Store(hasAddress)
-			for range 3 { // it answers this node's announcements in any case
-				c.judge(vip.Claim{Addr: claimedVIPs[0], MAC: responderMAC(0), Link: askingLinks[1].Index}, askingLinks[1].Name)
-				time.Sleep(conflictShown / 2)
-			}
-			if got := accused(t, c); len(got) > 0 != hasAddress {
-				t.Errorf("the router has the address: %v; the machines %v have conflicts", hasAddress, got)
-			}
-		}
-	})
 }

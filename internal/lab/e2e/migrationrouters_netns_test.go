@@ -27,10 +27,9 @@ const (
 
 func TestMigrationCaseBehindTwoRoutersWithProxyARP(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
-	for _, tt := range []struct{ name, router, duplicate, keyword string }{
-		{name: "proxy_arp", router: proxyARP, duplicate: proxyARP},
-		{name: "use_vmac", router: proxyARP, keyword: "use_vmac"},
-		{name: "local route", router: localRoute, keyword: "virtual_ipaddress_excluded {\n192.0.2.20/24\n}"},
+	for _, tt := range []struct{ name, keyword string }{
+		{"two addresses", "virtual_ipaddress_excluded {\n192.0.2.20/24\n}"},
+		{"use_vmac", "use_vmac"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			binary(t)
@@ -40,17 +39,12 @@ func TestMigrationCaseBehindTwoRoutersWithProxyARP(t *testing.T) {
 			f.installPatient()
 			f.keepalivedPair(documentedVIP, "", tt.keyword)
 			f.startKeepalived(documentedVIP)
-			exec1(t, f.lab.Client(1), "sh", "-ec", tt.router)
-			exec1(t, f.lab.Client(2), "sh", "-ec", tt.router)
+			exec1(t, f.lab.Client(1), "sh", "-ec", localRoute)
+			exec1(t, f.lab.Client(2), "sh", "-ec", localRoute)
 			for _, m := range f.machines { // the answers of the first router all come first
 				must(t, f.lab.Delay(f.lab.Client(2), m.Host, 2*time.Millisecond))
 			}
 			lb1, lb2, duplicate := f.machines[0], f.machines[1], f.lab.Client(3)
-			// A router's reply for any of these addresses would send a backend's traffic to that router.
-			const backendMAC = "02:00:00:00:0b:0b"
-			f.runAll("for i in $(seq 21 127); do ip neigh add 192.0.2.$i lladdr " + backendMAC + " dev eth0 nud stale || true; done")
-			backends := func(m *netlab.Machine) int { return strings.Count(f.run(m, "ip neigh"), backendMAC) }
-			before := []int{backends(lb1), backends(lb2)}
 
 			if out := f.run(lb1, joinCommand.FindString(f.run(lb2, "raftvip migrate"))+" 2>&1"); !strings.Contains(out, "The migration is complete") {
 				t.Errorf("migrate on the second machine did not complete:\n%s", out)
@@ -60,31 +54,45 @@ func TestMigrationCaseBehindTwoRoutersWithProxyARP(t *testing.T) {
 			if got := f.claimants(lb2); len(got) > 0 {
 				t.Errorf("after the migration, status has the conflicts %q, want none", got)
 			}
-			after := []int{backends(lb1), backends(lb2)}
-			keptAll := slices.Equal(after, before) && !slices.Contains(before, 0)
-			if tt.router == proxyARP && !keptAll { // a router with a local route answers the nodes' own requests at once anyway
-				t.Errorf("the nodes knew %v neighbours before the migration, and know %v of them now", before, after)
-			}
 
-			exec1(t, duplicate, "sh", "-ec", tt.duplicate+"\nip address add "+documentedVIP.String()+" dev eth0")
+			exec1(t, duplicate, "ip", "address", "add", documentedVIP.String(), "dev", "eth0")
 			claim(t, duplicate, documentedVIP)
 			time.Sleep(35 * time.Second) // one claim alone is an outage for 30 s
 			if got, want := f.claimants(lb2), []string{duplicate.MAC(netlab.Front).String()}; !slices.Equal(got, want) {
 				t.Errorf("beside a duplicate, status has the conflicts %q, want %q", got, want)
 			}
 			f.prints(lb2, "raftvip status", "outage: ")
-
-			if excused := f.lab.Client(1); tt.router == proxyARP { // a router with a local route answers probes anyway
-				exec1(t, excused, "ip", "address", "add", documentedVIP.String(), "dev", "eth0")
-				claim(t, excused, documentedVIP)
-				f.eventually("a conflict with a router that has taken the address", func() error {
-					if got := f.claimants(lb2); !slices.Contains(got, excused.MAC(netlab.Front).String()) {
-						return fmt.Errorf("status has the conflicts %q", got)
-					}
-					return nil
-				})
-			}
 		})
+	}
+}
+
+func TestMigrationCaseBesideALinuxRouterThatRoutesTheAddressElsewhere(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	binary(t)
+	t.Parallel()
+	f := bootFleet(t, netlab.Options{Nodes: 2, Clients: 2})
+	must(t, f.lab.RouteVia(f.ctx, f.lab.Client(0)))
+	f.installPatient()
+	f.startNamingHAProxy()
+	f.keepalivedPair(documentedVIP, "")
+	f.startKeepalived(documentedVIP)
+	lb1, lb2, router := f.machines[0], f.machines[1], f.lab.Client(1)
+	exec1(t, router, "sh", "-ec", proxyARP)
+	// The router's reply for any of these addresses would take a backend's traffic.
+	const backendMAC, backends = "02:00:00:00:0b:0b", 107
+	f.runAll(fmt.Sprintf("for i in $(seq 21 %d); do ip neigh replace 192.0.2.$i lladdr %s dev eth0 nud stale; done", 20+backends, backendMAC))
+
+	f.servesThrough("the migration", time.Second, func() {
+		f.run(lb1, joinCommand.FindString(f.run(lb2, "raftvip migrate"))+" || true")
+		f.keepsServing(lb1)
+	})
+	if got, want := f.claimants(lb2), router.MAC(netlab.Front).String(); !slices.Contains(got, want) {
+		t.Errorf("status has the conflicts %q, want %s", got, want)
+	}
+	for _, m := range f.machines {
+		if kept := strings.Count(f.run(m, "ip neigh"), backendMAC); kept != backends {
+			t.Errorf("%s knows the MAC addresses of %d backends, want %d", m.Name, kept, backends)
+		}
 	}
 }
 
