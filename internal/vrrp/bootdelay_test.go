@@ -69,21 +69,23 @@ func TestStartupDelayEndsWithAnotherMembers(t *testing.T) {
 }
 
 func TestOwnerInItsStartupDelayLetsAPeerPreempt(t *testing.T) {
-	const delay = 20 * time.Second
-	r := newRig(t)
-	r.conf.Instances[0].VRRP.StartupDelay, r.clock = delay, 3*time.Second
-	r.state.Instances, r.known = placement.InstancesOf(r.conf), map[string][]Member{"V": {{Master: true}}}
-	r.turn(false, true, false)
-	r.last().become(vrrpcompat.Backup)
-	own := r.routers["V"].priority
-	r.turn(true, false, true)
-	if got := r.routers["V"].priority; got != lowestPriority || !r.last().st.Entitled {
-		t.Errorf("in the delay: priority %d, may become master: %v; want %d and true", got, r.last().st.Entitled, lowestPriority)
-	}
-	r.clock = delay
-	r.turn(true, false, true)
-	if got := r.routers["V"].priority; got != own || own == lowestPriority {
-		t.Errorf("after the delay: priority %d, want the file's", got)
+	const delay, own = 20 * time.Second, 100
+	for hasHook, inDelay := range map[bool]uint8{false: lowestPriority, true: own} {
+		r := newRig(t)
+		r.tracked.HasMasterHook = hasHook
+		r.conf.Instances[0].VRRP.StartupDelay, r.clock = delay, 3*time.Second
+		r.state.Instances, r.known = placement.InstancesOf(r.conf), map[string][]Member{"V": {{Master: true}}}
+		r.turn(false, true, false)
+		r.last().become(vrrpcompat.Backup)
+		r.turn(true, false, true)
+		if got, speaks := r.routers["V"].priority, r.last().st.Entitled; got != inDelay || !speaks {
+			t.Errorf("master hook: %v; in the delay: priority %d, may become master: %v; want %d and true", hasHook, got, speaks, inDelay)
+		}
+		r.clock = delay
+		r.turn(true, false, true)
+		if got := r.routers["V"].priority; got != own {
+			t.Errorf("master hook: %v; after the delay: priority %d, want %d", hasHook, got, own)
+		}
 	}
 }
 

@@ -77,7 +77,8 @@ func (p *virtualRouter) started(now time.Duration) bool {
 	return now >= p.silentUntil || p.startedByMember
 }
 
-// startsEarly reports whether only a member has ended the delays. They may cover the start of an application, so any peer may preempt meanwhile.
-func (p *virtualRouter) startsEarly(now time.Duration) bool {
-	return now < p.silentUntil && p.startedByMember
+// yieldsInDelay reports whether any peer may preempt, because only a member has ended the delays. They may cover the start of an application.
+// After a master hook, the peer would lack what clients have written here.
+func (p *virtualRouter) yieldsInDelay(now time.Duration) bool {
+	return now < p.silentUntil && p.startedByMember && !p.mayStartServices
 }
