@@ -1,6 +1,7 @@
 package differential
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -70,16 +71,19 @@ func TestLongerDifferenceThanAnExceptionGivesIsAFinding(t *testing.T) {
 	for name, c := range map[string]struct {
 		faults  nodeFaults
 		doubled bool
+		timeout time.Duration // 0 for the default
 		most    time.Duration
 	}{
 		"no exception":    {most: 2 * Timeout},
 		"slow-disk":       {faults: nodeFaults{slowDisk: true}, most: 2*Timeout + 6*slowSync},
+		"a slower disk":   {faults: nodeFaults{slowDisk: true}, timeout: slowSync / 2, most: slowSync + 8*slowSync},
 		"unwritable-disk": {faults: nodeFaults{readOnly: true}, most: 3 * Timeout},
 		"rejoined-owners": {doubled: true, most: Timeout},
 	} {
 		withJudge(t, "one LAN: n1 is killed", func(t *testing.T, j *judge) {
 			a := j.ordered[0]
 			difference := &a.without[noException]
+			j.c.timeout = cmp.Or(c.timeout, j.c.timeout)
 			j.c.nodes[0], difference.rejoined = c.faults, c.doubled
 			difference.unserved.set(!c.doubled)
 			difference.doubled.set(c.doubled)

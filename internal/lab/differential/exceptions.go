@@ -76,6 +76,9 @@ func (c *conditions) delays() exceptions {
 func (c *conditions) delay(s exceptions) (d time.Duration) {
 	if s.has(slowDisk) {
 		d += 6 * slowSync // two each for the last entry, the command and the vote
+		if slowSync > c.timeout {
+			d += 2 * slowSync // the old leader is elected again during that vote, and repeats the hand-over
+		}
 	}
 	if s.has(unwritableDisk) {
 		d += c.timeout
