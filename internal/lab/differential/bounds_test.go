@@ -76,7 +76,7 @@ func TestLongerDifferenceThanAnExceptionGivesIsAFinding(t *testing.T) {
 	}{
 		"no exception":    {most: 2 * Timeout},
 		"slow-disk":       {faults: nodeFaults{slowDisk: true}, most: 2*Timeout + 6*slowSync},
-		"a slower disk":   {faults: nodeFaults{slowDisk: true}, timeout: slowSync / 2, most: slowSync + 8*slowSync},
+		"a slower disk":   {faults: nodeFaults{slowDisk: true}, timeout: slowSync / 2, most: slowSync + 10*slowSync},
 		"unwritable-disk": {faults: nodeFaults{readOnly: true}, most: 3 * Timeout},
 		"rejoined-owners": {doubled: true, most: Timeout},
 	} {

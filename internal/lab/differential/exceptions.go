@@ -77,7 +77,7 @@ func (c *conditions) delay(s exceptions) (d time.Duration) {
 	if s.has(slowDisk) {
 		d += 6 * slowSync // two each for the last entry, the command and the vote
 		if slowSync > c.timeout {
-			d += 2 * slowSync // the old leader is elected again during that vote, and repeats the hand-over
+			d += 4 * slowSync // the old leader can be elected again meanwhile, which adds an entry and a vote
 		}
 	}
 	if s.has(unwritableDisk) {
