@@ -148,15 +148,21 @@ func TestHybridGuideWithASlowServiceAndAFailingPeer(t *testing.T) {
 	f.awaitPageFrom(lb2)
 }
 
-func TestHybridGuideWithAPair(t *testing.T) {
+// newHybridPair founds a pair with the given flags of init, beside a keepalived.
+func newHybridPair(t *testing.T, flags string) (f *fleet, lb1, lb2, peer *netlab.Machine) {
 	netlab.Require(t, netlab.Deploy)
-	f := newFleet(t, 3)
+	f = newFleet(t, 3)
 	must(t, f.lab.RouteVia(f.ctx, f.lab.Client(0)))
 	f.installPatient()
-	lb1, lb2, peer := f.machines[0], f.machines[1], f.machines[2]
+	lb1, lb2, peer = f.machines[0], f.machines[1], f.machines[2]
 	f.startNamingHAProxy()
 	f.writeHybridFiles("", peer, lb1, lb2)
-	f.found(f.machines[:2], "--service haproxy")
+	f.found(f.machines[:2], flags)
+	return f, lb1, lb2, peer
+}
+
+func TestHybridGuideWithAPair(t *testing.T) {
+	f, lb1, lb2, peer := newHybridPair(t, "--service haproxy")
 	f.prints(lb1, "raftvip status", "healthy")
 	f.awaitPageFrom(lb1)
 

@@ -125,14 +125,7 @@ func TestHybridGuideStartupDelayBesideKeepalivedAlone(t *testing.T) {
 }
 
 func TestHybridGuideStartupDelayLeavesTheAddressToAPeer(t *testing.T) {
-	netlab.Require(t, netlab.Deploy)
-	f := newFleet(t, 3)
-	must(t, f.lab.RouteVia(f.ctx, f.lab.Client(0)))
-	f.installPatient()
-	lb1, lb2, peer := f.machines[0], f.machines[1], f.machines[2]
-	f.startNamingHAProxy()
-	f.writeHybridFiles("", peer, lb1, lb2)
-	f.found(f.machines[:2], "")
+	f, lb1, lb2, peer := newHybridPair(t, "")
 	f.awaitPageFrom(lb1)
 
 	// The delay covers the start of an application that nothing tracks.
