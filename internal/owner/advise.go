@@ -20,14 +20,17 @@ type damping struct {
 }
 
 // advise asks the policy whether the group should move, and completes in with the answer. It returns
-// the time after which the policy must be asked again.
-func (o *Owner) advise(in *ownInputs, s *state.State) time.Duration {
+// the time after which the policy must be asked again. awaited is that of Resolved.
+func (o *Owner) advise(in *ownInputs, s *state.State, awaited int) time.Duration {
 	self, nodes := o.cfg.Members.Self().NodeID, o.candidates(s)
 	release, _ := o.cfg.Group.LastRelease()
 	for i, n := range nodes {
 		nodes[i].HandedOver = n.ID == release.From && release.Term+1 == in.standing.Term
+		if n.Self && in.was == owning {
+			nodes[i].Coverage = n.Coverage.Excusing(awaited)
+		}
 		if n.Self {
-			in.self = n
+			in.self = nodes[i]
 		}
 	}
 	o.leader.successor = successorAmong(nodes)

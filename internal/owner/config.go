@@ -89,6 +89,8 @@ type Resolved struct {
 	// sees those end, so the node need not be avoided afterwards. Each change thus forgets a failed takeover,
 	// which is why it is also set while only this node could serve in a cloud.
 	Unreached bool
+	// Awaited counts those addresses that only wait for the node's own address, just after the carrier has returned.
+	Awaited int
 	// DeliveredLater means that a cloud provider moves the addresses after a takeover, whose gap is thus unknown.
 	DeliveredLater bool
 }

@@ -111,7 +111,7 @@ func (o *Owner) resetLeadership(standing group.Standing, now time.Duration) {
 func (o *Owner) planHandover(it *iteration) {
 	if mayOwn(it.standing) && it.founded {
 		o.logUnreachable(o.unreachablePeers(it.cluster))
-		it.dueIn(o.advise(&it.ownInputs, it.cluster))
+		it.dueIn(o.advise(&it.ownInputs, it.cluster, it.placed.Awaited))
 	}
 	o.damping.decision = it.decision
 	needsSlot := it.handsOver() && o.state == owning

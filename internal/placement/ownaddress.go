@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -19,6 +20,23 @@ type ownAddresses map[string]ownAddress
 type ownAddress struct {
 	last   netip.Addr    // IPv4, if the interface ever had such an address
 	lostAt time.Duration // 0 while it has one of that family
+	// unplugged and replugged say whether the carrier is gone too, and when it has returned.
+	unplugged bool
+	replugged time.Duration
+}
+
+// missing returns what is known after a look that has found no address.
+func (a ownAddress) missing(now time.Duration, hasCarrier bool) ownAddress {
+	if a.unplugged && hasCarrier {
+		a.replugged = now
+	}
+	a.lostAt, a.unplugged = cmp.Or(a.lostAt, now), !hasCarrier
+	return a
+}
+
+// isAwaited reports whether the carrier has only just returned. A network manager adds no address before that.
+func (a ownAddress) isAwaited(now time.Duration) bool {
+	return !a.unplugged && a.replugged > 0 && now-a.replugged < ownAddressGrace
 }
 
 // seeing returns what is known after a look at the interfaces. isVirtual excludes foreign copies of virtual addresses.
@@ -37,10 +55,8 @@ func (o ownAddresses) seeing(now time.Duration, links []vip.Link, isVirtual func
 		switch {
 		case len(own) > 0:
 			next[l.Name] = ownAddress{last: slices.MinFunc(own, netip.Addr.Compare)}
-		case known && was.lostAt == 0:
-			next[l.Name] = ownAddress{last: was.last, lostAt: now}
 		case known:
-			next[l.Name] = was
+			next[l.Name] = was.missing(now, l.Running)
 		}
 	}
 	return next
@@ -61,10 +77,11 @@ func (o ownAddresses) lost(now time.Duration) (byLink map[string]netip.Addr) {
 }
 
 // Stranded returns the addresses of a group whose interface has lost the node's own address, each with
-// that reason. An interface that never had an address strands nothing.
-func (p *Resolver) Stranded(group string, isVirtual func(netip.Addr) bool) map[netip.Addr]string {
+// that reason. An interface that never had an address strands nothing. awaited counts those whose
+// interface has only just regained its carrier.
+func (p *Resolver) Stranded(group string, isVirtual func(netip.Addr) bool) (stranded map[netip.Addr]string, awaited int) {
 	if p == nil {
-		return nil
+		return nil, 0
 	}
 	links, now := p.Links.Current(), boottime.Now()
 	p.mu.Lock()
@@ -78,15 +95,18 @@ func (p *Resolver) Stranded(group string, isVirtual func(netip.Addr) bool) map[n
 	}
 	lost := own.lost(now)
 	if len(lost) == 0 {
-		return nil
+		return nil, 0
 	}
-	stranded := make(map[netip.Addr]string)
+	stranded = make(map[netip.Addr]string)
 	for _, a := range p.Listed(group) {
 		if ip, ok := lost[a.Carrier()]; ok && !a.NoTrack {
 			stranded[a.Prefix.Addr()] = lostText(a.Carrier(), ip)
+			if own[a.Carrier()].isAwaited(now) {
+				awaited++
+			}
 		}
 	}
-	return stranded
+	return stranded, awaited
 }
 
 // LostAddresses describes the lost own addresses that strand a virtual one, as Stranded last saw them.

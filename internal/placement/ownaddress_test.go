@@ -37,3 +37,25 @@ func TestLossOfTheOwnAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnAddressIsAwaitedAfterTheCarriersReturn(t *testing.T) {
+	// Each history lists the carrier of an interface without its address, at intervals of 2 s.
+	for history, want := range map[string]bool{
+		"up":            false, // an expired DHCP lease
+		"down down":     false,
+		"down down up":  true,
+		"down up up":    true,
+		"down up up up": false,
+		"down up down":  false,
+	} {
+		var own ownAddress
+		var now time.Duration
+		for carrier := range strings.FieldsSeq(history) {
+			now += 2 * time.Second
+			own = own.missing(now, carrier == "up")
+		}
+		if got := own.isAwaited(now); got != want {
+			t.Errorf("%s: isAwaited is %v, want %v", history, got, want)
+		}
+	}
+}

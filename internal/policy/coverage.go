@@ -24,6 +24,15 @@ type Coverage struct {
 	Reason string `json:"reason,omitempty"`
 }
 
+// Excusing returns a complete coverage if only the awaited addresses are missing. An owner waits for those,
+// because a move would end the connections that have outlasted a restart of the switch.
+func (t Coverage) Excusing(awaited int) Coverage {
+	if t.Missing > awaited {
+		return t
+	}
+	return Coverage{}
+}
+
 // can says in words what the node could put up.
 func (t Coverage) can() string {
 	return fmt.Sprintf("can add %d of %d addresses (%s)", t.Wanted-t.Missing, t.Wanted, t.Reason)

@@ -172,3 +172,12 @@ func TestFaultyInstancesCountAsMissingAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAwaitedAddressesAreExcused(t *testing.T) {
+	short := Coverage{Wanted: 3, Missing: 2}
+	for awaited, want := range []Coverage{short, short, {}} {
+		if got := short.Excusing(awaited); got != want {
+			t.Errorf("Excusing(%d) = %+v, want %+v", awaited, got, want)
+		}
+	}
+}

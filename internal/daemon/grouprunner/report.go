@@ -35,11 +35,11 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Resolved) {
 	}
 	p.Addresses, p.Schedule, p.Faults, p.Outage = s.Resolver.Addresses(t.ID, t.gate.Group(), list, routers, checks)
 	p.Unplaced = s.Resolver.Unplaced(t.ID, p.Outage)
-	if stranded := s.Resolver.Stranded(t.ID, s.IsVirtual); len(stranded) > 0 {
+	if stranded, awaited := s.Resolver.Stranded(t.ID, s.IsVirtual); len(stranded) > 0 {
 		why := make(map[netip.Addr]string)
 		maps.Copy(why, p.Unannounced)
 		maps.Copy(why, stranded) // it is also why the gateway does not answer
-		p.Unannounced, p.Unreached = why, true
+		p.Unannounced, p.Unreached, p.Awaited = why, true, awaited
 	}
 	if why := maps.Clone(s.missingOnLoopback()); len(why) > 0 {
 		maps.Copy(why, p.Unannounced)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/policy/cause"
+	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
@@ -28,12 +29,18 @@ func (s *site) restartSwitch(c card, how failure) (lost time.Duration) {
 		repair := s.fail(m, c, cable)
 		defer repair()
 		if how == switchRestartWithAddresses {
-			prefix := netip.PrefixFrom(c.of(m), 24).String()
-			m.Host().Unconfigure(c.link(), prefix)
-			defer m.Host().Configure(c.link(), prefix)
+			configure := unconfigure(m, c)
+			defer configure()
 		}
 	}
 	return s.unserved(switchBoots, nil)
+}
+
+// unconfigure takes a machine's own address from a card.
+func unconfigure(m *dt.Machine, c card) (configure func()) {
+	prefix := netip.PrefixFrom(c.of(m), 24).String()
+	m.Host().Unconfigure(c.link(), prefix)
+	return func() { m.Host().Configure(c.link(), prefix) }
 }
 
 // trySwitchRestart reports whether clients were served whenever they and the backends had their switches.
@@ -69,6 +76,43 @@ func TestHistoryHasTheWholeRestartOfTheClientsSwitch(t *testing.T) {
 					}
 					if (stated - switchBoots).Abs() > 2*time.Second {
 						t.Errorf("the switch was off for %v, and history states %v: %+v", switchBoots, stated, moves)
+					}
+				})
+			})
+		}
+	}
+}
+
+// A network manager adds a node's own address only after the carrier. A move in between would end the connections that have waited.
+func TestOwnerAwaitsItsOwnAddressAfterARestartOfTheSwitch(t *testing.T) {
+	type lateAddress struct {
+		after time.Duration
+		moves bool
+	}
+	pairBehind := layout{third: defaultPair, via: front, advertised: back, backends: back, quickStart: true}
+	for _, l := range testutil.Sample(pairBehind, allBehind, witnessBehind) {
+		l.backends = back
+		for _, late := range []lateAddress{{20 * time.Millisecond, false}, {2 * time.Second, false}, {5 * time.Second, true}} {
+			t.Run(fmt.Sprint(l, ",", late.after), func(t *testing.T) {
+				run(t, l, func(t *testing.T, s *site) {
+					s.tellOtherAddresses(back)
+					repairStandby, configureStandby := s.fail(s.standby, front, cable), unconfigure(s.standby, front)
+					time.Sleep(time.Second) // an owner that notices first assumes that its cable is lost
+					repairOwner, configureOwner := s.fail(s.owner, front, cable), unconfigure(s.owner, front)
+					time.Sleep(switchBoots)
+					repairOwner()
+					time.Sleep(time.Millisecond)
+					configureStandby()
+					repairStandby()
+					time.Sleep(late.after)
+					configureOwner()
+					time.Sleep(5 * time.Second)
+					want := s.owner
+					if late.moves {
+						want = s.standby
+					}
+					if got := s.Owner(dt.VIP); got != want {
+						t.Errorf("%v answers, want %v", got, want)
 					}
 				})
 			})
