@@ -20,7 +20,7 @@ type ownAddresses map[string]ownAddress
 type ownAddress struct {
 	last   netip.Addr    // IPv4, if the interface ever had such an address
 	lostAt time.Duration // 0 while it has one of that family
-	// unplugged and replugged say whether the carrier is gone too, and when it has returned.
+	// unplugged and replugged say whether the carrier is gone too, and when it first returned.
 	unplugged bool
 	replugged time.Duration
 }
@@ -28,7 +28,7 @@ type ownAddress struct {
 // missing returns what is known after a look that has found no address.
 func (a ownAddress) missing(now time.Duration, hasCarrier bool) ownAddress {
 	if a.unplugged && hasCarrier {
-		a.replugged = now
+		a.replugged = cmp.Or(a.replugged, now) // a carrier that flaps must not prolong the wait
 	}
 	a.lostAt, a.unplugged = cmp.Or(a.lostAt, now), !hasCarrier
 	return a

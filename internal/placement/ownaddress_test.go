@@ -41,12 +41,13 @@ func TestLossOfTheOwnAddress(t *testing.T) {
 func TestOwnAddressIsAwaitedAfterTheCarriersReturn(t *testing.T) {
 	// Each history lists the carrier of an interface without its address, at intervals of 2 s.
 	for history, want := range map[string]bool{
-		"up":            false, // an expired DHCP lease
-		"down down":     false,
-		"down down up":  true,
-		"down up up":    true,
-		"down up up up": false,
-		"down up down":  false,
+		"up":              false, // an expired DHCP lease
+		"down down":       false,
+		"down down up":    true,
+		"down up up":      true,
+		"down up up up":   false,
+		"down up down":    false,
+		"down up down up": false, // a carrier that flaps
 	} {
 		var own ownAddress
 		var now time.Duration

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/policy/cause"
 	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
@@ -96,6 +97,7 @@ func TestOwnerAwaitsItsOwnAddressAfterARestartOfTheSwitch(t *testing.T) {
 			t.Run(fmt.Sprint(l, ",", late.after), func(t *testing.T) {
 				run(t, l, func(t *testing.T, s *site) {
 					s.tellOtherAddresses(back)
+					before := s.owner.Node().Group(state.DefaultGroup).Position().Term
 					repairStandby, configureStandby := s.fail(s.standby, front, cable), unconfigure(s.standby, front)
 					time.Sleep(time.Second) // an owner that notices first assumes that its cable is lost
 					repairOwner, configureOwner := s.fail(s.owner, front, cable), unconfigure(s.owner, front)
@@ -113,6 +115,9 @@ func TestOwnerAwaitsItsOwnAddressAfterARestartOfTheSwitch(t *testing.T) {
 					}
 					if got := s.Owner(dt.VIP); got != want {
 						t.Errorf("%v answers, want %v", got, want)
+					}
+					if after := s.owner.Node().Group(state.DefaultGroup).Position().Term; !late.moves && after != before {
+						t.Errorf("the term has risen from %d to %d, want no election", before, after)
 					}
 				})
 			})
