@@ -131,6 +131,29 @@ func TestHistoryCountsAnOutageOnce(t *testing.T) {
 	})
 }
 
+// The next owner writes the entry, and as a standby it gets the owner's report once a second.
+func TestOutageInTheHistoryBeginsAtMostASecondLate(t *testing.T) {
+	for _, phase := range testutil.Sample(0, 400*time.Millisecond, 800*time.Millisecond) {
+		withServedPair(t, nil, func(t *testing.T, p servedPair) {
+			p.second.Units.Set(haproxy, false)
+			time.Sleep(4*time.Second + phase)
+			failed := time.Now()
+			p.first.Units.Set(haproxy, false)
+			time.Sleep(3 * time.Second)
+			p.second.Units.Set(haproxy, true)
+			p.after(15*time.Second, p.second, "degraded")
+			history := daemontest.Must[[]api.Move](p.second, api.PathHistory, struct{}{})
+			i := slices.IndexFunc(history, func(m api.Move) bool { return m.Outage && !m.At.Before(failed) })
+			if i < 0 {
+				t.Fatalf("the history lacks the outage: %+v", history)
+			}
+			if late := history[i].At.Sub(failed); late > time.Second {
+				t.Errorf("phase %v: the entry begins %v after the failure, want at most a second", phase, late)
+			}
+		})
+	}
+}
+
 func TestOverlapThatHasEndedIsAWarningAndAnEntry(t *testing.T) {
 	withServedPair(t, nil, func(t *testing.T, p servedPair) {
 		p.first.HearClaim(vip.Claim{Addr: daemontest.VIP, MAC: macOf(t, p.second), Link: 1})

@@ -22,6 +22,8 @@ const (
 	entryLeads, entryLags = 15 * time.Second, 3 * time.Second
 	// figuresDiffer is by how much two figures for one moment can differ, because each comes from a poll.
 	figuresDiffer = 2 * time.Second
+	// relayedWithin is how late a standby can get the owner's report.
+	relayedWithin = time.Second
 )
 
 // A period lies between two times since the beginning of an account.
@@ -86,9 +88,10 @@ var blindSpots = []blindSpot{untrackedFault, passesEarly, secondLink, unwitnesse
 const (
 	omitsDelivery  blindSpot = "In a cloud, `history` on a node that was off states a shorter outage than its peer's does"
 	omitsShortStay blindSpot = "`history` has two moves within a second, but not the outage between them"
+	omitsBeginning blindSpot = "An outage in `history` begins up to a second late"
 )
 
-var omissions = []blindSpot{omitsDelivery, omitsShortStay}
+var omissions = []blindSpot{omitsDelivery, omitsShortStay, omitsBeginning}
 
 type blindPeriod struct {
 	period
@@ -253,6 +256,8 @@ func (a account) understatedGaps(node string) (all []untruth) {
 				u.excuse = unwitnessed
 			case stated+a.shortStay(node, near) >= gap.length()/2:
 				u.excuse = omitsShortStay
+			case stated+a.lateBeginning(node, gap) >= gap.length()/2:
+				u.excuse = omitsBeginning
 			case a.inCloud && a.wasDown(node, near) && a.mostStated(near) >= gap.length()/2:
 				u.excuse = omitsDelivery
 			}
@@ -270,6 +275,17 @@ func (a account) shortStay(node string, p period) time.Duration {
 		leftForService := moves[i-1].To != "" && strings.Contains(moves[i].Reason, " is down on "+moves[i-1].To)
 		if leftForService && p.has(stay.from) && p.has(stay.to) && stay.length() < notableGap {
 			return stay.length()
+		}
+	}
+	return 0
+}
+
+// lateBeginning returns how much later than a gap its outage begins in the history, if that is within relayedWithin.
+func (a account) lateBeginning(node string, gap period) time.Duration {
+	for _, m := range a.history[node] {
+		at := m.At.Sub(a.began)
+		if m.Outage && gap.has(at) && at-gap.from <= relayedWithin {
+			return at - gap.from
 		}
 	}
 	return 0

@@ -114,6 +114,9 @@ func TestJudgeExcusesOnlyTheKnownOmissions(t *testing.T) {
 	stay := func(until time.Duration, reason string) []api.Move {
 		return []api.Move{{To: "lb2", At: at(1300), Gap: 0.3}, {To: "lb1", At: at(until), Reason: reason}}
 	}
+	outageFrom := func(from time.Duration) []api.Move {
+		return []api.Move{{From: "lb1", At: at(from), Outage: true, Gap: 0.3}}
+	}
 	bare, delivered := []api.Move{{To: "lb2", At: at(1300)}}, []api.Move{{To: "lb2", At: at(1300), Delivery: 1}}
 	const down = "service haproxy is down on lb2"
 	for _, c := range []struct {
@@ -126,6 +129,9 @@ func TestJudgeExcusesOnlyTheKnownOmissions(t *testing.T) {
 		{name: "a stay of a second", own: stay(2300, down)},
 		{name: "a stay that explains too little", own: stay(1400, down)},
 		{name: "a stay that ends for another reason", own: stay(2000, "lb1 has a higher priority")},
+		{name: "an outage that begins half a second late", own: outageFrom(1500), want: omitsBeginning},
+		{name: "an outage that begins over a second late", own: outageFrom(2100)},
+		{name: "an outage that ends early", own: outageFrom(1100)},
 		{name: "only the peer has the provider's delay", own: bare, peer: delivered, inCloud: true, wasDown: true, want: omitsDelivery},
 		{name: "the peer lacks it too", own: bare, peer: bare, inCloud: true, wasDown: true},
 		{name: "the node was running", own: bare, peer: delivered, inCloud: true},
