@@ -45,6 +45,8 @@ type account struct {
 	arrivals []arrival
 	verdicts map[string][]saidVerdict // by node
 	history  map[string][]api.Move    // by node
+	// starts are the times at which each node's daemon has started. A restart can fall between two verdicts.
+	starts map[string][]time.Duration
 	// blind are the periods in which the test has done something that raftvip cannot know.
 	blind []blindPeriod
 	// servesLate permits the excuse passesEarly.
@@ -318,7 +320,8 @@ func (a account) isUnwitnessed(m api.Move, p period) bool {
 }
 
 func (a account) wasDown(node string, p period) bool {
-	return slices.ContainsFunc(a.verdicts[node], func(v saidVerdict) bool { return v.meets(p) && v.Reason == noDaemon.Reason })
+	wasSilent := slices.ContainsFunc(a.verdicts[node], func(v saidVerdict) bool { return v.meets(p) && v.Reason == noDaemon.Reason })
+	return wasSilent || slices.ContainsFunc(a.starts[node], p.has)
 }
 
 // overstatedLoss finds a history that states more than twice the client's loss and a second. An upper bound

@@ -150,3 +150,18 @@ func TestJudgeExcusesOnlyTheKnownOmissions(t *testing.T) {
 		}
 	}
 }
+
+func TestJudgeSeesARestartBetweenTwoVerdicts(t *testing.T) {
+	began := time.Now()
+	for start, want := range map[time.Duration]blindSpot{2300 * time.Millisecond: unwitnessed, 500 * time.Millisecond: ""} {
+		a := account{
+			began: began, starts: map[string][]time.Duration{"lb2": {start}},
+			history:  map[string][]api.Move{"lb1": {{From: "lb1", To: "lb2", At: began.Add(4700 * time.Millisecond)}}},
+			requests: []requestResult{{at: 2200 * time.Millisecond, err: errors.New("refused")}, {at: 4800 * time.Millisecond}},
+			arrivals: []arrival{{4700 * time.Millisecond, "lb2"}},
+		}
+		if got := a.understatedGaps("lb1"); len(got) != 1 || got[0].excuse != want {
+			t.Errorf("start at %v: got %v, want one finding with the excuse %q", start, got, want)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -37,7 +38,8 @@ type destinations func() map[netip.Addr]*netlab.Host
 
 // watchTruth samples the status of the nodes that run, and where the client's packets go.
 func (f *fleet) watchTruth(nodes []*netlab.Machine, where destinations) *truthWatch {
-	w := &truthWatch{fleet: f, nodes: nodes, account: account{began: time.Now(), inCloud: f.hasProvider, verdicts: make(map[string][]saidVerdict)}}
+	w := &truthWatch{fleet: f, nodes: nodes, account: account{began: time.Now(), inCloud: f.hasProvider}}
+	w.verdicts, w.starts = make(map[string][]saidVerdict), make(map[string][]time.Duration)
 	last := where()
 	stops := []func(){repeatUntil(2*requestEvery, func() { w.noteArrivals(last, where) })}
 	for _, m := range nodes {
@@ -112,8 +114,20 @@ func (w *truthWatch) sample(m *netlab.Machine) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.verdicts[m.Name] = append(w.verdicts[m.Name], saidVerdict{period{asked, time.Since(w.began)}, st.Health})
+	w.noteStart(m)
 	for _, n := range st.Nodes {
 		w.checked = w.checked || slices.ContainsFunc(n.Services, api.Service.ShowsAnswers)
+	}
+}
+
+// noteStart takes the start of a daemon from its socket, which each daemon makes anew.
+func (w *truthWatch) noteStart(m *netlab.Machine) {
+	socket, err := os.Stat(m.Path(configfile.DefaultSocket))
+	if err != nil {
+		return // no daemon runs, as the verdict says
+	}
+	if at := socket.ModTime().Sub(w.began); at > 0 && !slices.Contains(w.starts[m.Name], at) {
+		w.starts[m.Name] = append(w.starts[m.Name], at)
 	}
 }
 
