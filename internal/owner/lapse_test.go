@@ -14,7 +14,9 @@ import (
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/vip"
 )
 
 // A leaseRig is an owner in term 7 whose lease and clock the test controls. Its transfers fail.
@@ -41,6 +43,15 @@ func leased(term uint64) group.Standing {
 }
 
 func newLeaseRig(t *testing.T) *leaseRig {
+	r := newStandbyRig()
+	r.step(t, leased(7))
+	r.log.Reset()
+	r.moves = nil
+	return r
+}
+
+// newStandbyRig is a leaseRig before its takeover.
+func newStandbyRig() *leaseRig {
 	r := &leaseRig{now: time.Minute}
 	r.state = state.State{ClusterID: "c", Nodes: map[string]state.NodeRecord{"id1": {Name: "lb1"}, "id2": {Name: "lb2"}, "w": {Witness: true}}}
 	r.o = ownerOf(&r.fakeGroup)
@@ -48,9 +59,6 @@ func newLeaseRig(t *testing.T) *leaseRig {
 	c.Group, c.Keeper, c.Log = r, &r.keeper, slog.New(slog.NewTextHandler(&r.log, nil))
 	c.Now = func() time.Duration { return r.now }
 	c.Record = func(m state.Move) { r.moves = append(r.moves, m) }
-	r.step(t, leased(7))
-	r.log.Reset()
-	r.moves = nil
 	return r
 }
 
@@ -96,6 +104,42 @@ func TestShortLapseIsNoTransition(t *testing.T) {
 			}
 			if log := r.log.String(); strings.Count(log, "\n") != 1 || len(r.moves) != 1 {
 				t.Errorf("want one history entry and one log line, got %+v and\n%s", r.moves, log)
+			}
+		})
+	}
+}
+
+// A slowKeeper has not applied its addresses until the test says so.
+type slowKeeper struct {
+	strayKeeper
+	applied bool
+}
+
+func (k *slowKeeper) Status() vip.Status { return vip.Status{Applied: k.applied} }
+
+func TestLapseDuringTakeoverKeepsTheMoveInTheHistory(t *testing.T) {
+	const ms = time.Millisecond
+	for name, term := range map[string]uint64{"same term": 7, "re-elected": 8} {
+		t.Run(name, func(t *testing.T) {
+			r, keeper := newStandbyRig(), &slowKeeper{}
+			r.o.cfg.Keeper = keeper
+			r.state.Moves = []state.Move{{Group: r.o.cfg.Name, Term: 6, To: "lb2"}}
+			r.heard = group.HeardLeader{NodeID: "id2", Term: 6, At: r.now - 300*ms}
+			for _, s := range []group.Standing{leased(7), {Term: 7}, leased(term)} {
+				r.step(t, s)
+			}
+			keeper.applied = true
+			r.step(t, leased(term))
+
+			if len(r.moves) != 2 {
+				t.Fatalf("the owner recorded %+v; want the move and the lapse", r.moves)
+			}
+			move, lapse := r.moves[0], r.moves[1]
+			if move.From != "lb2" || move.To != "lb1" || move.Term != 7 || move.Gap != 500*ms || cause.Of(move.Reason) != cause.Election {
+				t.Errorf("the first entry is %+v; want an election from lb2 to lb1 in term 7, with a gap of 500 ms", move)
+			}
+			if lapse.From != "lb1" || lapse.To != "lb1" || lapse.Term != term || lapse.Gap != 100*ms {
+				t.Errorf("the second entry is %+v; want a lapse of lb1 in term %d, with a gap of 100 ms", lapse, term)
 			}
 		})
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/lease"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/policy/cause"
 	"github.com/raftvip/raftvip/vip"
 )
@@ -26,6 +27,7 @@ func (o *Owner) becomeOwner(term uint64, why string, addrs []vip.Address, schedu
 	o.cfg.Keeper.Set(vip.Wanted{Own: true, Term: term, Addresses: addrs, Schedule: schedule})
 	o.standIn.crossed = o.state == owning && (o.standIn.crossed || o.periods.term != term)
 	if o.state != owning {
+		o.recordInterrupted()
 		o.state = owning
 		o.periods.began, o.periods.previous = o.cfg.Now(), o.periods.latest
 		o.periods.upAt, o.periods.recorded = 0, false
@@ -73,6 +75,24 @@ func (o *Owner) recordTakeover(term uint64) {
 	if o.periods.upAt == 0 {
 		o.periods.upAt = o.cfg.Now()
 	}
+	o.writeTakeover(term, coverage)
+}
+
+// recordInterrupted writes the history entry of a takeover that a lapse has interrupted. The history
+// would otherwise show only the lapse, and not the move. A stand-in cannot commit an entry.
+func (o *Owner) recordInterrupted() {
+	interrupted := o.lapse.active() && !o.periods.recorded
+	if !interrupted || o.standIn.took || o.standIn.active {
+		return
+	}
+	if o.periods.upAt == 0 {
+		o.periods.upAt = max(o.lapse.since, o.periods.began) // the lapse's entry has the rest of the gap
+	}
+	o.writeTakeover(o.lapse.term, policy.Coverage{})
+}
+
+// writeTakeover writes the history entry of this node's own period.
+func (o *Owner) writeTakeover(term uint64, coverage policy.Coverage) {
 	o.periods.recorded = true
 	s := o.cfg.Members.State()
 	entry := o.explain(s, term)
