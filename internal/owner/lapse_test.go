@@ -145,6 +145,20 @@ func TestLapseDuringTakeoverKeepsTheMoveInTheHistory(t *testing.T) {
 	}
 }
 
+func TestWitnessInATakeoversLapseCausesNoFalseReason(t *testing.T) {
+	r, keeper := newStandbyRig(), &slowKeeper{}
+	r.o.cfg.Keeper = keeper
+	r.state.Moves = []state.Move{{Group: r.o.cfg.Name, Term: 6, To: "lb2"}}
+	r.step(t, leased(7))
+	r.heard = group.HeardLeader{NodeID: "w", Term: 8, At: r.now}
+	r.step(t, group.Standing{Term: 8, LeaderID: "w"})
+	keeper.applied = true
+	r.step(t, leased(9))
+	if len(r.moves) != 1 || r.moves[0].Term != 9 {
+		t.Errorf("the owner recorded %+v; want only the lapse, in term 9", r.moves)
+	}
+}
+
 func TestLongLapseEndsOwnership(t *testing.T) {
 	for name, event := range map[string]func(*leaseRig){
 		"after the grace period":   func(r *leaseRig) { r.now += time.Second },

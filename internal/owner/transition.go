@@ -79,10 +79,12 @@ func (o *Owner) recordTakeover(term uint64) {
 }
 
 // recordInterrupted writes the history entry of a takeover that a lapse has interrupted. The history
-// would otherwise show only the lapse, and not the move. A stand-in cannot commit an entry.
+// would otherwise show only the lapse, and not the move.
 func (o *Owner) recordInterrupted() {
 	interrupted := o.lapse.active() && !o.periods.recorded
-	if !interrupted || o.standIn.took || o.standIn.active {
+	cannotCommit := o.standIn.took || o.standIn.active
+	reasonIsLost := o.cfg.Group.HeardLeaders()[0].Term > o.lapse.term // a witness has led meanwhile
+	if !interrupted || cannotCommit || reasonIsLost {
 		return
 	}
 	if o.periods.upAt == 0 {
