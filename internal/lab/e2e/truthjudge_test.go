@@ -86,14 +86,15 @@ const (
 
 var blindSpots = []blindSpot{untrackedFault, passesEarly, secondLink, unwitnessed, movePending}
 
-// The history is known to omit these times. docs/known-issues.md lists them in these words.
+// The history is known to have these omissions. docs/known-issues.md lists them in these words.
 const (
 	omitsDelivery  blindSpot = "In a cloud, `history` on a node that was off states a shorter outage than its peer's does"
 	omitsShortStay blindSpot = "`history` has two moves within a second, but not the outage between them"
 	omitsBeginning blindSpot = "An outage in `history` begins up to a second late"
+	omitsStandIn   blindSpot = "`history` says that a node led without owning, although it had the addresses"
 )
 
-var omissions = []blindSpot{omitsDelivery, omitsShortStay, omitsBeginning}
+var omissions = []blindSpot{omitsDelivery, omitsShortStay, omitsBeginning, omitsStandIn}
 
 type blindPeriod struct {
 	period
@@ -237,9 +238,22 @@ func (a account) missedMoves(node string) (all []untruth) {
 			unused = slices.Delete(unused, i, i+1)
 			continue
 		}
-		all = append(all, untruth{text: fmt.Sprintf("a missed move: the client reached %s at %.1f s, but the history of %s lacks that", seen.machine, seen.at.Seconds(), node)})
+		u := untruth{text: fmt.Sprintf("a missed move: the client reached %s at %.1f s, but the history of %s lacks that", seen.machine, seen.at.Seconds(), node)}
+		if a.endsUnservedStandIn(node, seen) {
+			u.excuse = omitsStandIn
+		}
+		all = append(all, u)
 	}
 	return all
+}
+
+// endsUnservedStandIn reports whether a node's history has, just after an arrival, the hand-over of that machine for its failed service.
+func (a account) endsUnservedStandIn(node string, seen arrival) bool {
+	return slices.ContainsFunc(a.history[node], func(m api.Move) bool {
+		relayed := strings.HasPrefix(m.Reason, "handed over by "+seen.machine+", which led without owning")
+		lackedService := strings.Contains(m.Reason, " is down on "+seen.machine)
+		return relayed && lackedService && period{seen.at, seen.at + entryLags}.has(m.At.Sub(a.began))
+	})
 }
 
 // understatedGaps finds the gaps at a move of which the history accounts for less than half.

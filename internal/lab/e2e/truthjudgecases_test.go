@@ -151,6 +151,31 @@ func TestJudgeExcusesOnlyTheKnownOmissions(t *testing.T) {
 	}
 }
 
+func TestJudgeExcusesOnlyTheMissedMoveOfAnUnservedStandIn(t *testing.T) {
+	began := time.Now()
+	const relayed, down = "handed over by lb1, which led without owning: ", "service haproxy is down on lb1"
+	for _, c := range []struct {
+		name   string
+		at     time.Duration
+		reason string
+		want   blindSpot
+	}{
+		{"the stand-in hands back", 6 * time.Second, relayed + down, omitsStandIn},
+		{"it hands back much later", 9 * time.Second, relayed + down, ""},
+		{"the entry precedes the arrival", 4 * time.Second, relayed + down, ""},
+		{"it had its service", 6 * time.Second, relayed + "lb2 has a higher priority", ""},
+		{"an ordinary hand-over", 6 * time.Second, down, ""},
+	} {
+		a := account{
+			began: began, arrivals: []arrival{{5300 * time.Millisecond, "lb1"}},
+			history: map[string][]api.Move{"lb1": {{From: "lb2", To: "lb2", At: began.Add(c.at), Reason: c.reason}}},
+		}
+		if got := a.missedMoves("lb1"); len(got) != 1 || got[0].excuse != c.want {
+			t.Errorf("%s: missedMoves = %v, want one finding with the excuse %q", c.name, got, c.want)
+		}
+	}
+}
+
 func TestJudgeSeesARestartBetweenTwoVerdicts(t *testing.T) {
 	began := time.Now()
 	for start, want := range map[time.Duration]blindSpot{2300 * time.Millisecond: unwitnessed, 500 * time.Millisecond: ""} {
