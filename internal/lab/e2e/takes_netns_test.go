@@ -39,13 +39,22 @@ func movesTo(t *testing.T, c *Cluster) []api.Move {
 	return nil
 }
 
-// stays fails the test if the group moves within the time.
+// stays fails the test if the group moves within the time. The owner may lose and regain its lease only in a stall of the machine.
 func stays(t *testing.T, c *Cluster, n *Node, d time.Duration) {
 	t.Helper()
+	const shortestLapsingStall = 150 * time.Millisecond
+	control := netlab.StartControl(0)
+	defer control.Stop()
 	before := len(movesTo(t, c))
 	time.Sleep(d)
-	if moves := movesTo(t, c); len(moves) != before {
-		t.Errorf("the group moved: %+v", moves[before:])
+	for _, m := range movesTo(t, c)[before:] {
+		stall := control.Max()
+		regained, stalled := m.From == m.To, stall >= shortestLapsingStall && stall.Seconds() > m.Gap
+		if regained && stalled {
+			t.Logf("a stall of %v has interrupted the lease of %s for %.3f s", stall, m.To, m.Gap)
+			continue
+		}
+		t.Errorf("the group moved, and the machine's longest stall was %v: %+v", stall, m)
 	}
 	get[*Node](t)(c.WaitAgreed(bounded(t, 20*time.Second), n.Name))
 }
