@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
@@ -42,7 +43,7 @@ func movesTo(t *testing.T, c *Cluster) []api.Move {
 // stays fails the test if the group moves within the time. The owner may lose and regain its lease only in a stall of the machine.
 func stays(t *testing.T, c *Cluster, n *Node, d time.Duration) {
 	t.Helper()
-	const shortestLapsingStall = 150 * time.Millisecond
+	const shortestLapsingStall = cluster.AutoHeartbeatMin / 2 // a lease outlasts a shorter stall
 	control := netlab.StartControl(0)
 	defer control.Stop()
 	before := len(movesTo(t, c))
