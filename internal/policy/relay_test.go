@@ -78,6 +78,8 @@ func TestDropsAddUp(t *testing.T) {
 		"xx..........xx":   time.Second,
 		"xxxxxxxxxxxx.xx":  time.Second,
 		"x.xxxxxxxxxxx.xx": time.Second,
+		"xxxx.xx":          5 * time.Second,
+		"xxxxx.xx":         time.Second,
 	} {
 		var d Drops
 		var got time.Duration
