@@ -1,4 +1,4 @@
-# The stages of .ci/run, each on a machine of its own. Every job has the Go of go.mod, which also builds a release.
+# The stages of .ci/run, each on a machine of its own. Every job has the same Go, which also builds a release.
 # setup-go hashes files for its cache key, and only the first job saves a key. bin/cache-key gives each stage its own.
 name: ci
 on:
@@ -6,10 +6,26 @@ on:
     branches: [main]
   pull_request:
   workflow_call: # by release
+    outputs:
+      go-version:
+        description: The Go that ran the tests
+        value: ${{ jobs.version.outputs.go }}
 permissions:
   contents: read
 jobs:
+  # The newest patch release has security fixes that the toolchain of go.mod may lack.
+  version:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      go: ${{ steps.setup.outputs.go-version }}
+    steps:
+      - id: setup
+        uses: actions/setup-go@v6
+        with: {go-version: "1.26", check-latest: true, cache: false}
+
   go:
+    needs: version
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     strategy:
@@ -22,14 +38,14 @@ jobs:
       - run: mkdir -p bin && echo ${{ matrix.stage }} >bin/cache-key
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: ${{ needs.version.outputs.go }}
           cache-dependency-path: |
             go.sum
             bin/cache-key
       - run: .ci/run ${{ matrix.stage }}
 
-  # This also fails if that Go lacks a security fix. Raise the toolchain in go.mod then.
   vuln:
+    needs: version
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
@@ -37,7 +53,7 @@ jobs:
       - run: mkdir -p bin && echo vuln >bin/cache-key
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: ${{ needs.version.outputs.go }}
           cache-dependency-path: |
             go.sum
             bin/cache-key
@@ -45,6 +61,7 @@ jobs:
 
   # These stages need root, Debian's programs, network namespaces and cgroups.
   debian:
+    needs: version
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     container:
@@ -62,7 +79,7 @@ jobs:
       - run: mkdir -p bin && echo ${{ matrix.stage }} >bin/cache-key
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: ${{ needs.version.outputs.go }}
           cache-dependency-path: |
             go.sum
             bin/cache-key

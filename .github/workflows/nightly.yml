@@ -12,8 +12,12 @@ jobs:
     timeout-minutes: 5
     outputs:
       parts: ${{ steps.list.outputs.parts }}
+      go: ${{ steps.setup.outputs.go-version }}
     steps:
       - uses: actions/checkout@v5
+      - id: setup
+        uses: actions/setup-go@v6
+        with: {go-version: "1.26", check-latest: true, cache: false}
       - id: list
         run: |
           echo "parts=$(.ci/nightly -list | cut -d: -f1 | jq --raw-input --null-input --compact-output '[inputs]')" >>"$GITHUB_OUTPUT"
@@ -36,7 +40,8 @@ jobs:
         with: {fetch-depth: 0} # some parts build the previous release
       - run: git config --global --add safe.directory "$PWD"
       - uses: actions/setup-go@v6
-        with: {go-version-file: go.mod}
+        with:
+          go-version: ${{ needs.list.outputs.go }}
       - uses: mamba-org/setup-micromamba@v2
       - run: make setup FOR=nightly
       - run: .ci/nightly ${{ matrix.part }}

@@ -17,7 +17,9 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
-        with: {go-version-file: go.mod, cache: false} # the Go that ran the tests
+        with:
+          go-version: ${{ needs.ci.outputs.go-version }}
+          cache: false
       - run: .ci/release "$GITHUB_REF_NAME"
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --prerelease="$PRERELEASE" --notes-file bin/notes.md bin/dist/*
         env:
