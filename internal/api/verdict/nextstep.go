@@ -41,7 +41,7 @@ func (j *judge) silentVoterFix(silent api.Node) string {
 	}
 	fix := fmt.Sprintf("start %s or its daemon (systemctl start raftvip), or repair the link to it; "+
 		"if that machine is lost, run: raftvip token create --replace %[1]s", silent.Name)
-	if couldOwn := len(silent.DrainedIn) == 0; couldOwn && j.leaderMayBeCutOff() {
+	if couldOwn := len(silent.DrainedIn) == 0; couldOwn && j.leaderMayBeCutOff(silent) {
 		fix += fmt.Sprintf("; only if the daemon of %s runs and reaches another voter, but clients get no answer, "+
 			"run on %s: systemctl stop raftvip; start it again if no node takes over", silent.Name, j.Cluster.Leader)
 	}
@@ -49,13 +49,14 @@ func (j *judge) silentVoterFix(silent api.Node) string {
 }
 
 // leaderMayBeCutOff reports whether the leader owns, and there is a sign that it may have lost its clients or its backends.
-func (j *judge) leaderMayBeCutOff() bool {
+// A silent node that answers this one is such a sign, because a link has failed and no machine.
+func (j *judge) leaderMayBeCutOff(silent api.Node) bool {
 	isSign := func(p api.Problem) bool {
 		failsOnLeader := p.Node == j.Cluster.Leader && (p.Code == checkFails.code || p.Code == ownerServiceDown.code)
 		return failsOnLeader || p.Code == CardLayout.code
 	}
 	leaderOwns := slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Owner == j.Cluster.Leader })
-	return leaderOwns && slices.ContainsFunc(j.List, isSign)
+	return leaderOwns && (silent.Answers || slices.ContainsFunc(j.List, isSign))
 }
 
 // advisesRestart reports whether a problem has the fix of its kind, and that fix restarts the daemon of the problem's node.

@@ -31,11 +31,13 @@ func TestHintStopsTheOwnerOnlyForASuccessor(t *testing.T) {
 	stop := slices.Concat(start, []string{"reaches another voter", "run on lb1: systemctl stop raftvip", "start it again"})
 	for name, tc := range map[string]struct {
 		found     List
+		answers   bool
 		drained   bool
 		drainedIn []string
 		want      []string // in this order
 	}{
 		"a dead standby":              {want: start},
+		"a standby that runs":         {answers: true, want: stop},
 		"a split layout":              {found: sign(CardLayout, ""), want: stop},
 		"the owner's check fails":     {found: sign(checkFails, "lb1"), want: stop},
 		"the owner's service is down": {found: sign(ownerServiceDown, "lb1"), want: stop},
@@ -45,6 +47,7 @@ func TestHintStopsTheOwnerOnlyForASuccessor(t *testing.T) {
 	} {
 		st := healthy()
 		st.Nodes[1].Alive, st.Nodes[1].Drained, st.Nodes[1].DrainedIn = false, tc.drained, tc.drainedIn
+		st.Nodes[1].Answers = tc.answers
 		got := fixOf(t, st, tc.found, voterSilent)
 		inOrder := regexp.MustCompile(strings.Join(tc.want, ".*")).MatchString(got)
 		if stops := slices.Equal(tc.want, stop); !inOrder || strings.Contains(got, "stop") != stops {

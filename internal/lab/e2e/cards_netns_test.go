@@ -99,11 +99,16 @@ func (s *cardSite) saysOnce(out, text string) {
 	}
 }
 
-// awaitOutput repeats a command on the first node, whatever its exit code. It returns the output without line breaks.
 func (s *cardSite) awaitOutput(command, text string, wanted bool) (out string) {
 	s.t.Helper()
+	return s.awaitOutputOn(s.a, command, text, wanted)
+}
+
+// awaitOutputOn repeats a command, whatever its exit code. It returns the output without line breaks.
+func (s *cardSite) awaitOutputOn(n *Node, command, text string, wanted bool) (out string) {
+	s.t.Helper()
 	netlab.MustWait(s.t, time.Minute, fmt.Sprintf("%q in %s to be %v", text, command, wanted), func() error {
-		r, err := s.a.Run(s.t.Context(), command)
+		r, err := n.Run(s.t.Context(), command)
 		out = strings.Join(strings.Fields(r.Stdout+r.Stderr), " ")
 		if err == nil && strings.Contains(out, text) != wanted {
 			return fmt.Errorf("it prints:\n%s", r)
@@ -237,17 +242,30 @@ func TestCardsRemedyBesideAWitness(t *testing.T) {
 	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
 	s.addWitness(netlab.Peer)
 	must(t, s.Lab.Isolate(s.a.Host, netlab.Front))
-	s.stopOwnerAsAdvised()
+	s.stopOwnerAsAdvised(s.a)
+}
+
+// Nodes that forward IP get no warning about their cards. Only the witness sees that the standby runs.
+func TestCardsRemedyOnRouters(t *testing.T) {
+	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
+	s.addWitness(netlab.Peer)
+	for _, n := range s.Nodes {
+		exec1(t, n.Host, "ip", "route", "replace", "default", "via", s.third.Host.Addr4(netlab.Peer).String())
+		exec1(t, n.Host, "sysctl", "-w", "net.ipv4.ip_forward=1")
+	}
+	s.awaitOutput("status", splitVotes, false)
+	must(t, s.Lab.Isolate(s.a.Host, netlab.Front))
+	s.stopOwnerAsAdvised(s.third)
 }
 
 func TestCardsRemedyForAFirewallThatDropsAll(t *testing.T) {
 	s := newCardSite(t, netlab.Front, pairSetup{gateway: true})
 	exec1(t, s.a.Host, "iptables", "-A", "INPUT", "-j", "DROP")
-	s.stopOwnerAsAdvised()
+	s.stopOwnerAsAdvised(s.a)
 }
 
-func (s *cardSite) stopOwnerAsAdvised() {
-	s.t.Log(s.awaitOutput("status", "clients get no answer, run on "+s.a.Name+": systemctl stop raftvip", true))
+func (s *cardSite) stopOwnerAsAdvised(by *Node) {
+	s.t.Log(s.awaitOutputOn(by, "status", "clients get no answer, run on "+s.a.Name+": systemctl stop raftvip", true))
 	s.costs("the remedy", 10*time.Second, func() { s.stop(s.a) })
 }
 
