@@ -161,6 +161,8 @@ type GroupNode struct {
 	VRRPBackupOf []string `json:"-"`
 	// NoVRRPMasterOf names those of them in which it hears no master either.
 	NoVRRPMasterOf []string `json:"-"`
+	// DelayedIn names the hybrid instances that it would not take over before its start-up delay ends.
+	DelayedIn []string `json:"-"`
 }
 
 // Kinds of troubles.

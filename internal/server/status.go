@@ -225,6 +225,9 @@ func (srv *Server) groupNodes(t GroupView, ownPriority int, owner string, report
 			if router.NoMaster {
 				v.NoVRRPMasterOf = append(v.NoVRRPMasterOf, instance)
 			}
+			if router.Waits {
+				v.DelayedIn = append(v.DelayedIn, instance)
+			}
 		}
 		v.Eligible, v.Why = policy.Eligible(n)
 		out = append(out, v)

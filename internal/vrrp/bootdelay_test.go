@@ -68,23 +68,43 @@ func TestStartupDelayEndsWithAnotherMembers(t *testing.T) {
 	}
 }
 
+// ownsInDelay returns a node that has got the group from the master, 3 s into its start-up delay.
+func ownsInDelay(t *testing.T, delay time.Duration, prepare func(*rig)) *rig {
+	r := newRig(t)
+	prepare(r)
+	r.conf.Instances[0].VRRP.StartupDelay, r.clock = delay, 3*time.Second
+	r.state.Instances, r.known = placement.InstancesOf(r.conf), map[string][]Member{"V": {{Master: true}}}
+	r.turn(false, true, false)
+	r.last().become(vrrpcompat.Backup)
+	r.turn(true, false, true)
+	return r
+}
+
 func TestOwnerInItsStartupDelayLetsAPeerPreempt(t *testing.T) {
 	const delay, own = 20 * time.Second, 100
-	for hasHook, inDelay := range map[bool]uint8{false: lowestPriority, true: own} {
-		r := newRig(t)
-		r.tracked.HasMasterHook = hasHook
-		r.conf.Instances[0].VRRP.StartupDelay, r.clock = delay, 3*time.Second
-		r.state.Instances, r.known = placement.InstancesOf(r.conf), map[string][]Member{"V": {{Master: true}}}
-		r.turn(false, true, false)
-		r.last().become(vrrpcompat.Backup)
-		r.turn(true, false, true)
-		if got, speaks := r.routers["V"].priority, r.last().st.Entitled; got != inDelay || !speaks {
-			t.Errorf("master hook: %v; in the delay: priority %d, may become master: %v; want %d and true", hasHook, got, speaks, inDelay)
+	r := ownsInDelay(t, delay, func(*rig) {})
+	if got, speaks := r.routers["V"].priority, r.last().st.Entitled; got != lowestPriority || !speaks {
+		t.Errorf("in the delay: priority %d, may become master: %v; want %d and true", got, speaks, lowestPriority)
+	}
+	r.clock = delay
+	r.turn(true, false, true)
+	if got := r.routers["V"].priority; got != own {
+		t.Errorf("after the delay: priority %d, want %d", got, own)
+	}
+}
+
+// The delay may cover the start of the application that the hook promotes.
+func TestNodeWithAMasterHookKeepsItsStartupDelay(t *testing.T) {
+	const delay = 20 * time.Second
+	for _, priority := range []int{100, vrrpcompat.PriorityOwner} {
+		r := ownsInDelay(t, delay, func(r *rig) { r.tracked.HasMasterHook, r.conf.Instances[0].Priority = true, priority })
+		if r.last().st.Entitled {
+			t.Errorf("priority %d: the node may become master in its delay", priority)
 		}
 		r.clock = delay
 		r.turn(true, false, true)
-		if got := r.routers["V"].priority; got != own {
-			t.Errorf("master hook: %v; after the delay: priority %d, want %d", hasHook, got, own)
+		if got, speaks := int(r.routers["V"].priority), r.last().st.Entitled; got != priority || !speaks {
+			t.Errorf("after the delay: priority %d, may become master: %v; want %d and true", got, speaks, priority)
 		}
 	}
 }
@@ -104,7 +124,7 @@ func TestMemberReportsThatItHearsNoMaster(t *testing.T) {
 		"it follows a peer":  {vrrpnet.Status{State: vrrpcompat.Backup, Other: new(heard(0)), Willing: true}, 0, Member{}},
 		"it preempts a peer": {vrrpnet.Status{State: vrrpcompat.Backup, LastHeard: heard(time.Second)}, 0, Member{}},
 		"it still listens":   {vrrpnet.Status{State: vrrpcompat.Backup}, 0, Member{NoMaster: true}},
-		"in its delay":       {vrrpnet.Status{State: vrrpcompat.Backup, Willing: true}, 2 * now, Member{NoMaster: true, Delayed: true}},
+		"in its delay":       {vrrpnet.Status{State: vrrpcompat.Backup, Willing: true}, 2 * now, Member{NoMaster: true, Delayed: true, Waits: true}},
 		"after its delay":    {vrrpnet.Status{State: vrrpcompat.Backup, Willing: true, LastHeard: heard(4 * time.Second)}, now, Member{NoMaster: true, Due: true}},
 	} {
 		p := virtualRouter{silentUntil: tt.silentUntil}

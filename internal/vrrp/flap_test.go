@@ -19,7 +19,7 @@ func TestFlappingServiceLosesToThePeer(t *testing.T) {
 				if isShort := of.onlyCheck && down < 5*time.Second; settles || isShort {
 					continue
 				}
-				of.noPreempt = preempts
+				of.preemption = preempts
 				s, err := newSimSite(of, false, startRaftvip)
 				testutil.Must(t, err)
 				s.node.crashes = true
@@ -36,7 +36,7 @@ func TestFlappingServiceLosesToThePeer(t *testing.T) {
 }
 
 func TestOperatorsRestartsMoveNothing(t *testing.T) {
-	s, err := newSimSite(site{script: weightedScript{tests: noScript}, hook: hookMails, noPreempt: preempts}, false, startRaftvip)
+	s, err := newSimSite(site{script: weightedScript{tests: noScript}, hook: hookMails, preemption: preempts}, false, startRaftvip)
 	testutil.Must(t, err)
 	restarts(12, 300*time.Millisecond, 8*time.Second)(s.node)
 	s.run(eventLasts)

@@ -18,8 +18,8 @@ type Member struct {
 	Master bool // it is VRRP master
 	// NoMaster means that it is a backup and hears no master. Due means that it would have become master by now as the owner.
 	NoMaster, Due bool
-	// Delayed means that its own vrrp_startup_delay or vrrp_delay_after_boot is not over.
-	Delayed bool
+	// Delayed means that its own vrrp_startup_delay or vrrp_delay_after_boot is not over. Waits means that it would not take over until then.
+	Delayed, Waits bool
 	// Age is the age of the member's report.
 	Age time.Duration
 }
@@ -44,7 +44,7 @@ func (p *virtualRouter) asMember(now time.Duration, st vrrpnet.Status) Member {
 	noMaster := st.State == vrrpcompat.Backup && st.Other == nil && !heardLately
 	return Member{
 		Source: st.Source, Master: st.State == vrrpcompat.Master, NoMaster: noMaster,
-		Due: noMaster && st.Willing && p.started(now), Delayed: now < p.silentUntil,
+		Due: noMaster && st.Willing && p.started(now), Delayed: now < p.silentUntil, Waits: !p.started(now),
 	}
 }
 
@@ -73,12 +73,12 @@ func (h *Hybrid) updatePeers() {
 
 // started reports whether the delays of the start are over. The cluster is one VRRP router, and only its owner may speak.
 // They therefore end when another member is master, or would become master if it were the owner.
+// A node with a master hook keeps them, because they may cover the start of the application that the hook needs.
 func (p *virtualRouter) started(now time.Duration) bool {
-	return now >= p.silentUntil || p.startedByMember
+	return now >= p.silentUntil || p.startedByMember && !p.keepsDelay
 }
 
-// yieldsInDelay reports whether any peer may preempt, because only a member has ended the delays. They may cover the start of an application.
-// After a master hook, the peer would lack what clients have written here.
+// yieldsInDelay reports whether any peer may preempt, because only a member has ended the delays.
 func (p *virtualRouter) yieldsInDelay(now time.Duration) bool {
-	return now < p.silentUntil && p.startedByMember && !p.mayStartServices
+	return now < p.silentUntil && p.started(now)
 }

@@ -85,6 +85,8 @@ type simHost struct {
 	// startTakes is the time until the application listens, or with startFails until systemd gives up.
 	startTakes time.Duration
 	startFails bool
+	// bindsAddress means that a start fails unless the host has the address, and that systemd then retries.
+	bindsAddress bool
 	// crashes means that no stop of the application is the operator's.
 	crashes bool
 	// starts identifies the start in progress, which a stop cancels.
@@ -116,8 +118,23 @@ func (h *simHost) startUnit() {
 		case start != h.starts:
 		case h.startFails:
 			h.stopUnit()
+		case h.bindsAddress && !h.answers:
+			h.retryStart()
 		default:
 			h.setUnit(unitActive, true)
+		}
+	})
+}
+
+// retryStart starts the unit again after RestartSec, unless a hook stops it meanwhile.
+func (h *simHost) retryStart() {
+	const restartSec = 1100 * time.Millisecond // the attempts must not keep step with the tracker's questions
+	h.setUnit(unitRetrying, false)
+	start := h.starts
+	h.after(restartSec, func() {
+		if start == h.starts {
+			h.stopUnit()
+			h.startUnit()
 		}
 	})
 }
@@ -217,10 +234,10 @@ func newSimSite(of site, peerPreferred bool, launch func(*simHost) simDaemon) (*
 		first, second = second, first
 	}
 	var err error
-	if first.file, err = simFile(of, 150, of.noPreempt != preempts); err != nil {
+	if first.file, err = simFile(of, 150, of.preemption.line(true)); err != nil {
 		return nil, err
 	}
-	if second.file, err = simFile(of, 100, of.noPreempt == neitherPreempts); err != nil {
+	if second.file, err = simFile(of, 100, of.preemption.line(false)); err != nil {
 		return nil, err
 	}
 	first.primary = true

@@ -87,15 +87,12 @@ func (*simRouter) SetAddresses([]netip.Addr) error  { return nil }
 func (*simRouter) Reconfigure(vrrpnet.Config) error { return nil }
 func (*simRouter) Changed() <-chan struct{}         { return nil }
 
-// simFile returns the file of a host.
-func simFile(s site, priority int, noPreempt bool) (*config.Config, error) {
-	text, lines := "", ""
+// simFile returns the file of a host, with further lines in its instance.
+func simFile(s site, priority int, lines string) (*config.Config, error) {
+	text := ""
 	if w := s.script; w.tests != noScript {
 		text = fmt.Sprintf("vrrp_script S {\nscript /bin/true\ninterval %v\nfall %d\nweight %d\n}\n", w.interval.Seconds(), w.fall, w.weight)
-		lines = "track_script {\nS\n}\n"
-	}
-	if noPreempt {
-		lines += "nopreempt\n"
+		lines += "track_script {\nS\n}\n"
 	}
 	text += fmt.Sprintf("vrrp_instance V {\nvrrp hybrid\ninterface eth0\nvirtual_router_id 51\npriority %d\n%svirtual_ipaddress {\n192.0.2.10/24\n}\n}\n", priority, lines)
 	c, diags := config.LoadBytes("simulated", []byte(text), config.Options{HostName: "h"})
@@ -183,9 +180,9 @@ func (r *simRaftvip) step() bool {
 // A simTracker sees an application as package service does: a unit's marker at once, systemd's state at each
 // question, and a URL after two equal results.
 type simTracker struct {
-	known, down, starting bool
-	since, askAt          time.Duration
-	doubts                int
+	known, down, starting, sawRetry bool
+	since, askAt                    time.Duration
+	doubts                          int
 }
 
 func (t *simTracker) step(h *simHost) Services {
@@ -208,13 +205,14 @@ func (t *simTracker) step(h *simHost) Services {
 	}
 	if h.now >= t.askAt {
 		t.starting, t.askAt = h.unit == unitStarting, h.now+askOften
+		t.sawRetry = h.unit == unitRetrying || h.unit == unitStarting && t.sawRetry
 		if h.unit == unitStopped && h.now-t.since >= newFor-askOften {
 			t.askAt = h.now + askWhileDown
 		}
 	}
 	return Services{
 		Down: t.down, New: !t.down && h.now-t.since < newFor, MayBeStarting: !t.down || h.onlyCheck || t.starting,
-		UnitStarting: t.down && !h.onlyCheck && t.starting, Crashed: h.crashes && !h.onlyCheck,
+		UnitStarting: t.down && !h.onlyCheck && t.starting, Crashed: (h.crashes || t.sawRetry) && !h.onlyCheck,
 		HasMasterHook: h.hook != noHook, HooksBusy: h.hookEnds > h.now,
 	}
 }

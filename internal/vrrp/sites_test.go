@@ -14,8 +14,8 @@ type site struct {
 	script    weightedScript
 	hook      hookKind
 	// heard means that the host with the lower priority has been master since the other one started.
-	heard     bool
-	noPreempt preemption
+	heard      bool
+	preemption preemption
 }
 
 type scriptSubject string
@@ -50,14 +50,28 @@ const (
 	hookPromotes hookKind = "promotes"
 )
 
-// A preemption says which hosts have nopreempt.
+// A preemption says which hosts have nopreempt, or that both have preempt_delay.
 type preemption string
 
 const (
 	preempts          preemption = "-"
 	preferredRefrains preemption = "preferred"
 	neitherPreempts   preemption = "both"
+	bothDelay         preemption = "delay"
 )
+
+const preemptDelay = 20 * time.Second
+
+// line returns what the instance of a host says about preemption.
+func (p preemption) line(preferred bool) string {
+	switch {
+	case p == bothDelay:
+		return fmt.Sprintln("preempt_delay", preemptDelay.Seconds())
+	case p == neitherPreempts, p == preferredRefrains && preferred:
+		return "nopreempt\n"
+	}
+	return ""
+}
 
 // hasRoles reports whether only a primary serves the client. Without hookPromotes, the preferred host is always the primary.
 func (s site) hasRoles() bool { return s.script.tests == testsRole || s.hook == hookPromotes }
@@ -75,7 +89,7 @@ func (s site) String() string {
 	if s.heard {
 		heard = "heard"
 	}
-	return fmt.Sprintf(siteColumns, tracks, script, s.hook, heard, s.noPreempt)
+	return fmt.Sprintf(siteColumns, tracks, script, s.hook, heard, s.preemption)
 }
 
 func allScripts() []weightedScript {
@@ -96,7 +110,9 @@ func allSites() (all []site) {
 		for _, script := range allScripts() {
 			for _, hook := range []hookKind{noHook, hookMails, hookStarts, hookPromotes} {
 				for _, heard := range []bool{false, true} {
-					all = append(all, site{onlyCheck, script, hook, heard, preempts}, site{onlyCheck, script, hook, heard, preferredRefrains})
+					for _, p := range []preemption{preempts, preferredRefrains, bothDelay} {
+						all = append(all, site{onlyCheck, script, hook, heard, p})
+					}
 					if script.tests == noScript { // beside a peer with nopreempt, no priority matters
 						all = append(all, site{onlyCheck, script, hook, heard, neitherPreempts})
 					}
@@ -133,6 +149,11 @@ var allEvents = []event{
 	{"boot", "a reboot of 20 s; the application starts in 1 s", false, reboot(time.Second, false)},
 	{"slowboot", "the same, in 30 s", false, reboot(30*time.Second, false)},
 	{"badboot", "the same, and each start fails after 2 s", false, reboot(2*time.Second, true)},
+	{"binds", "the same, and only a start with the address works; systemd retries each second; the peer's application dies after a minute", false, func(h *simHost) {
+		reboot(time.Second, false)(h)
+		h.bindsAddress = true
+		h.after(time.Minute, h.other.stopUnit)
+	}},
 	{"peeroff", "the peer is the preferred master, and loses power", true, (*simHost).losePower},
 	{"peercrash", "the peer is the preferred master, and its application dies", true, (*simHost).stopUnit},
 }

@@ -56,11 +56,24 @@ func acceptedLoss(s site, e event) time.Duration {
 	restartsLong := e.name == "long" || e.name == "long+off" || e.name == "series"
 	unprotected := s.script.notice() > slowestNotice || s.script.weight == smallWeight && s.heard
 	missesSeries := e.name == "series" && s.script.interval*time.Duration(s.script.fall) > 4*time.Second
+	boots, delays := strings.HasSuffix(e.name, "boot"), s.preemption == bothDelay
+	var afterStart time.Duration // preempt_delay begins when the service runs, unless a weighted check decides
+	if delays && s.script.weight == smallWeight {
+		afterStart = preemptDelay
+	}
 	switch {
+	case e.name == "binds" && s.hook == noHook:
+		return eventLasts
 	case peerIsReplica && (restartsLong && unprotected || missesSeries):
 		return eventLasts
-	case peerIsReplica && s.hook == noHook && strings.HasSuffix(e.name, "boot"): // the service must run for a time first
-		return newFor + twoRequests
+	case peerIsReplica && s.hook == noHook && boots: // the service must run for a time first
+		return newFor + twoRequests + afterStart
+	case peerIsReplica && e.name == "binds": // the node waits for the first attempt, and must see it fail
+		return oneMove + oneAdvert
+	case peerIsReplica && boots && afterStart > 0:
+		return afterStart + oneAdvert
+	case delays && boots: // keepalived lets its master-down timer run out after the delay, and so takes a dead service's addresses later
+		return oneMove
 	case s.script.tests == testsOther && e.name == "long+off": // the late hand-over is followed by a second move
 		return oneMove
 	}
@@ -72,7 +85,8 @@ func tableHead() string {
 	fmt.Fprintf(&b, "# Written by: go test ./internal/vrrp -run TestHybridSites -update\n"+
 		"# A cell has the seconds without service in the %.0f s after the event, and the final master: the node (n) or the peer (p).\n"+
 		"# After the slash follows the same for two keepaliveds with the same script and hook.\n"+
-		"# A script has its subject, its time to notice in seconds, and its weight. The priorities are 150 and 100.\n#\n", eventLasts.Seconds())
+		"# A script has its subject, its time to notice in seconds, and its weight. The priorities are 150 and 100.\n"+
+		"# Under nopreempt, delay means that both hosts have preempt_delay %.0f instead.\n#\n", eventLasts.Seconds(), preemptDelay.Seconds())
 	head := fmt.Sprintf(siteColumns, "tracks", "script", "hook", "peer", "nopreempt")
 	for _, e := range allEvents {
 		fmt.Fprintf(&b, "# %-10s %s\n", e.name, e.meaning)

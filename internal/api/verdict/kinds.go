@@ -93,6 +93,7 @@ var (
 	masterHookPending  = kind("notify-master-pending", degraded, 0, "if it starts the service, clients wait; to see the hooks, run on each node: raftvip status --verbose", masterHookFailed)
 	FileLacks          = kind("file-lacks-instance", degraded, 0, "").warns("config")
 	tiebreakUnready    = kind("tiebreak-not-ready", degraded, 0, "").warns("tiebreak")
+	startupDelay       = kind("startup-delay", degraded, 0, "wait until that delay has ended before you stop another machine", noVRRPMaster)
 	noServiceFailover  = kind("no-service-failover", degraded, 0, "reconnect the daemons, and see raftvip doctor; only if the service of NODE fails meanwhile, run on NODE: systemctl stop raftvip").warns("tiebreak")
 	NoQuorum           = kind("no-quorum", degraded, 4, "")
 	NoLeader           = kind("no-leader", degraded, 4, "", NoIdentity, noCluster, NoQuorum)

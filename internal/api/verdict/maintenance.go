@@ -12,7 +12,7 @@ import (
 // its machine. It does not explain a fault that would outlast the work, such as a full disk or a wrong file.
 
 // whileAtWork are the kinds that work on a machine causes for that machine.
-var whileAtWork = []*Kind{serviceDown, serviceFull, portClosed, vrrpFault, voterSilent, memberSilent}
+var whileAtWork = []*Kind{serviceDown, serviceFull, portClosed, vrrpFault, startupDelay, voterSilent, memberSilent}
 
 // withoutReserve are the kinds that say that the next failure is an outage.
 var withoutReserve = []*Kind{tiebreakUnready, lastMajority, noStandby}

@@ -34,7 +34,7 @@ type judge struct {
 }
 
 var rules = []func(*judge){
-	ownership, addressFaults, conflicts, announcers, pendingMoves, routers, masterless, rolesBesidePeers, trackedServices, ownerChecks, selectors, weakChecks, masterHooks, hooks,
+	ownership, addressFaults, conflicts, announcers, pendingMoves, routers, masterless, startupDelays, rolesBesidePeers, trackedServices, ownerChecks, selectors, weakChecks, masterHooks, hooks,
 	identities, tiebreak, serviceFailover, voters, standbys, members, thisNode, rollbacks, unevenPorts,
 }
 

@@ -242,6 +242,7 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 			s.Hooks = []api.Hook{{Hook: "notify_fifo_script", Running: true}, {Hook: "vrrp_notify_fifo_script", Running: true}}
 		}},
 		{"vrrp-only-fault vrrp-only", 8, "degraded: web is in fault on lb1: WHY", plain(api.VirtualRouter{State: "fault", Why: "WHY"}, "absent")},
+		{"startup-delay", 0, "degraded: lb2 is in its start-up delay", func(s status) { s.Groups[0].Nodes[1].DelayedIn = []string{"web"} }},
 		{"vrrp-fault", 0, "degraded: web is in fault on lb1", func(s status) { s.VRRP = []api.VirtualRouter{{Instance: "web", Mode: "hybrid", State: "fault"}} }},
 		{"check-fails vrrp-only", 0, "degraded: script chk fails on the VRRP master lb1", plain(api.VirtualRouter{State: "master", Up: true, Check: failed}, "present")},
 		{"vrrp-peer-no-owner", 5, "degraded: only the VRRP router 192.0.2.2 can serve 192.0.2.10: WHY", all(nobody, peerServes)},

@@ -75,6 +75,18 @@ func masterless(j *judge) {
 	}
 }
 
+// startupDelays finds the nodes that would not take over yet, so that an operator does not reboot the next machine.
+func startupDelays(j *judge) {
+	for _, g := range j.Groups {
+		for _, n := range g.Nodes {
+			waits := slices.ContainsFunc(n.DelayedIn, func(instance string) bool { return includes(g, instance) })
+			if waits && j.member(n.Name).Alive {
+				j.Add(startupDelay, n.Name, "%s is in its start-up delay, and does not take over until that ends", n.Name).Groups = []string{g.Name}
+			}
+		}
+	}
+}
+
 // rolesBesidePeers finds a node that has the role for addresses that a VRRP peer serves. That peer may be a replica.
 func rolesBesidePeers(j *judge) {
 	for _, g := range j.Groups {

@@ -74,3 +74,22 @@ func TestPeerThatServesWithoutTheRoleIsNotHealthy(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusAsksToWaitForAStartupDelay(t *testing.T) {
+	for name, tt := range map[string]struct {
+		delayedIn string
+		drained   bool
+		want      string
+	}{
+		"a standby in its delay":  {"web", false, "startup-delay"},
+		"another group's delay":   {"db", false, ""},
+		"a drained node's reboot": {"web", true, "startup-delay"},
+	} {
+		st := healthy()
+		st.Groups[0].Nodes[1].DelayedIn, st.Nodes[1].Drained = []string{tt.delayedIn}, tt.drained
+		Judge(&st, time.Now(), nil)
+		if got, planned := codesOf(st), st.Health.Maintenance != nil; got != tt.want || planned != tt.drained {
+			t.Errorf("%s: the problems are %q, planned: %v; want %q", name, got, planned, tt.want)
+		}
+	}
+}

@@ -17,6 +17,7 @@ const (
 	// failsBackWithin is the time for which a service counts as new, and then the time of a preemption.
 	failsBackWithin = 16 * time.Second
 	redisCLI        = "/usr/bin/redis-cli --no-auth-warning -a secret"
+	redisForClients = `printf 'bind 0.0.0.0\nrequirepass secret\nmasterauth secret\nrepl-diskless-sync-delay 0\nappendonly yes\n' >>/etc/redis/redis.conf`
 	roleScript      = "vrrp_script role {\nscript /root/is-primary\ninterval 1\nweight -60\n}\n"
 	tracksRole      = "track_script {\nrole\n}\n"
 )
@@ -37,7 +38,7 @@ func newHybridRedis(t *testing.T, nodeLines, peerLines string) hybridRedis {
 		instance := "vrrp_instance db {\ninterface eth0\nvirtual_router_id 51\nvirtual_ipaddress {\n192.0.2.10/24\n}\n" + lines + "}\n"
 		must(t, m.WriteFile(path, roleScript+instance, 0o640))
 	}
-	f.runAll(`printf 'bind 0.0.0.0\nrequirepass secret\nmasterauth secret\nrepl-diskless-sync-delay 0\nappendonly yes\n' >>/etc/redis/redis.conf`)
+	f.runAll(redisForClients)
 	f.run(peer, "echo replicaof 192.0.2.11 6379 >>/etc/redis/redis.conf")
 	f.runAll("systemctl restart redis-server")
 	file(node, ownFile, "vrrp hybrid\npriority 150\n"+nodeLines)
@@ -222,4 +223,38 @@ func TestHybridGuideFailsBackWithoutAnOverlap(t *testing.T) {
 	f.run(lb1, "systemctl restart raftvip && ! systemctl is-active haproxy")
 	f.awaitPageFrom(lb1)
 	f.prints(lb1, "raftvip status", "healthy: lb1 serves")
+}
+
+// The delay covers the start of Redis, which nothing tracks. The operator reboots the master too soon after the backup.
+func TestHybridGuideMasterHookKeepsTheStartupDelay(t *testing.T) {
+	const startsLate = "[Service]\nType=simple\nNoExecPaths=\nExecStart=\nExecStart=/bin/sh -c 'sleep 14; exec redis-server /etc/redis/redis.conf --daemonize no'\n"
+	for name, migrates := range map[string]bool{"keepalived": false, "raftvip": true} {
+		t.Run(name, func(t *testing.T) {
+			netlab.Require(t, netlab.Deploy)
+			f, lb1, lb2 := newPairFleet(t)
+			f.runAll(redisForClients)
+			f.run(lb2, "echo replicaof 192.0.2.11 6379 >>/etc/redis/redis.conf")
+			f.runAll("systemctl enable redis-server && systemctl restart redis-server")
+			f.startDelayedKeepalived(`notify_master "` + redisCLI + ` replicaof no one"`)
+			client := &redisClient{host: f.lab.Client(0)}
+			f.eventually("a write", client.request)
+			if migrates {
+				f.run(lb1, f.migrateFirst(lb2))
+				f.run(lb2, redisCLI+" replicaof 192.0.2.11 6379") // the migration has promoted it
+			}
+			f.prints(lb2, redisCLI+" info replication", "master_link_status:up")
+			f.prints(lb2, redisCLI+" info keyspace", "keys=")
+			time.Sleep(steadyFor) // Redis refuses to stop while it writes its first log
+
+			must(t, lb2.WriteFile("/etc/systemd/system/redis-server.service.d/slow.conf", startsLate, 0o644))
+			must(t, lb2.Shutdown(f.ctx))
+			f.bootAgain(lb2)
+			if migrates {
+				f.prints(lb1, "raftvip status", "lb2 is in its start-up delay")
+			}
+			must(t, lb1.Shutdown(f.ctx))
+			f.eventually("a write", client.request)
+			must(t, client.findLostKeys())
+		})
+	}
 }

@@ -32,18 +32,24 @@ func (f *fleet) servesThrough(what string, most time.Duration, steps func()) {
 	}
 }
 
-// newDelayedSite returns a pair under keepalived. A retired unicast peer keeps VRRP on after a migration.
+// newDelayedSite returns a pair under keepalived.
 func newDelayedSite(t *testing.T) (f *fleet, lb1, lb2 *netlab.Machine) {
 	netlab.Require(t, netlab.Deploy)
 	f, lb1, lb2 = newPairFleet(t)
 	f.startNamingHAProxy()
 	f.runAll("systemctl enable haproxy")
-	f.keepalivedPair(documentedVIP, fmt.Sprint("vrrp_startup_delay ", startupDelay.Seconds()), "unicast_peer {", "192.0.2.11", "192.0.2.12", "192.0.2.13", "}")
-	f.runAll("systemctl enable --now keepalived")
-	time.Sleep(startupDelay)
+	f.startDelayedKeepalived()
 	f.awaitPageFrom(lb1)
 	f.keepsServing(lb1)
 	return f, lb1, lb2
+}
+
+// startDelayedKeepalived takes further lines for the instance. A retired unicast peer keeps VRRP on after a migration.
+func (f *fleet) startDelayedKeepalived(lines ...string) {
+	lines = append(lines, "unicast_peer {", "192.0.2.11", "192.0.2.12", "192.0.2.13", "}")
+	f.keepalivedPair(documentedVIP, fmt.Sprint("vrrp_startup_delay ", startupDelay.Seconds()), lines...)
+	f.runAll("systemctl enable --now keepalived")
+	time.Sleep(startupDelay)
 }
 
 func (f *fleet) migrateFirst(m *netlab.Machine) (next string) {
@@ -225,4 +231,20 @@ func TestHybridGuideCheckBesideAHookNamesRequire(t *testing.T) {
 		f.run(lb1, "systemctl start haproxy")
 		f.awaitPageFrom(lb1)
 	})
+}
+
+// Each start of the unit fails until the node has the address, and systemd keeps retrying.
+func TestHybridGuidePreemptDelayEndsWhileAUnitRetries(t *testing.T) {
+	const delay = 15 * time.Second
+	const waits = "ExecStartPre=/bin/sh -c 'sleep 2; ip address show | grep -q 192.0.2.10/'\nRestart=always\nRestartSec=2\n[Unit]\nStartLimitIntervalSec=0\n"
+	f, lb1, _ := newHybridSite(t, fmt.Sprintf("preempt_delay %v\nnotify /bin/true\n", delay.Seconds()))
+	must(t, lb1.WriteFile("/etc/systemd/system/haproxy.service.d/binds.conf", "[Service]\n"+waits, 0o644))
+	f.run(lb1, "systemctl daemon-reload && systemctl --no-block restart haproxy")
+	started := time.Now()
+	f.run(lb1, "raftvip init --service haproxy --now")
+	f.awaitPageFrom(lb1)
+	if took := time.Since(started); took < delay {
+		t.Errorf("the node has preempted after %v, want %v or more", took, delay)
+	}
+	f.keepsServing(lb1)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/display"
@@ -75,10 +76,10 @@ func (h GroupReport) justStarted() string {
 	return ""
 }
 
-// delayedRouter names a virtual router in its start-up delay, or returns "". The delay may cover the start of an application.
-func (h NodeReport) delayedRouter() string {
-	for _, router := range h.VRRP {
-		if router.Delayed {
+// delayedRouter names a virtual router of a group that is in its start-up delay, or returns "". The delay may cover the start of an application.
+func (h NodeReport) delayedRouter(ofGroup []state.Instance) string {
+	for _, in := range ofGroup {
+		if h.VRRP[in.Name].Delayed {
 			return "VRRP router"
 		}
 	}

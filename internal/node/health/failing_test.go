@@ -48,13 +48,17 @@ func TestCheckOfAPortDoesNotClearAFailingScript(t *testing.T) {
 	}
 }
 
-func TestNodeInItsStartupDelayCountsAsJustStarted(t *testing.T) {
-	s := &state.State{Nodes: map[string]state.NodeRecord{"a": {Name: "a"}}}
+func TestStartupDelayHoldsBackOnlyItsOwnGroup(t *testing.T) {
 	yes := func(string) bool { return true }
-	for delayed, want := range map[bool]string{true: "VRRP router", false: ""} {
-		reports := map[string]Seen{"a": {Known: true, NodeReport: NodeReport{VRRP: map[string]VirtualRouter{"V": {Delayed: delayed}}}}}
-		if got := Candidates(s, state.DefaultGroup, "a", reports, yes, yes, false)[0].JustStarted; got != want {
-			t.Errorf("delayed %v: JustStarted = %q, want %q", delayed, got, want)
+	for _, tt := range []struct {
+		instanceOfGroup string
+		delayed         bool
+		want            string
+	}{{"V", true, "VRRP router"}, {"V", false, ""}, {"without VRRP", true, ""}} {
+		s := &state.State{Nodes: map[string]state.NodeRecord{"a": {Name: "a"}}, Instances: []state.Instance{{Name: tt.instanceOfGroup}}}
+		reports := map[string]Seen{"a": {Known: true, NodeReport: NodeReport{VRRP: map[string]VirtualRouter{"V": {Delayed: tt.delayed}}}}}
+		if got := Candidates(s, state.DefaultGroup, "a", reports, yes, yes, false)[0].JustStarted; got != tt.want {
+			t.Errorf("%+v: JustStarted = %q", tt, got)
 		}
 	}
 }

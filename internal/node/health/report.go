@@ -104,6 +104,8 @@ type VirtualRouter struct {
 	NoMaster bool `json:"no_master,omitempty"`
 	Due      bool `json:"due,omitempty"`
 	Delayed  bool `json:"delayed,omitempty"`
+	// Waits is that of vrrp.Member. The release candidates omit it.
+	Waits bool `json:"waits,omitempty"`
 }
 
 // faults are all reasons for which the node cannot own.
@@ -240,7 +242,7 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 			MasterDown: cmp.Or(h.Duties.MasterDown, defaultMasterDown), CheckCycle: h.Duties.CheckCycle,
 			Hooks: h.Hooks, HasMasterHook: h.Duties.MasterHook, GaveUp: h.GaveUp, Lacks: LackOf(s, id, reports).String(),
 		}
-		p.Failures, p.Penalty, p.JustStarted = h.Failures(), h.penalty(), cmp.Or(h.justStarted(), h.delayedRouter())
+		p.Failures, p.Penalty, p.JustStarted = h.Failures(), h.penalty(), cmp.Or(h.justStarted(), h.delayedRouter(s.Instances))
 		p.Settling, p.LastWorked = display.Clean(h.Settling), h.lastWorked()
 		p.Hooks.Preparing = display.Clean(h.Hooks.Preparing)
 		if shared, differs := scores[id]; differs {
