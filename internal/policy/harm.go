@@ -10,10 +10,12 @@ import (
 type Harm struct{ Why, Fix string }
 
 // HarmOf is the test for every move that an operator asks for, between two nodes that may own.
-// Unless the owner is barred afterwards, [Step] would undo a harmful move at once.
+// Unless the owner is barred afterwards, [Step] would undo most harmful moves at once.
 func HarmOf(owner, target Node) (_ Harm, harmful bool) {
 	const fixFirst = `fix that first; see "raftvip status"`
 	switch short := target.shortOf(owner); {
+	case target.InDelay && !owner.InDelay:
+		return Harm{target.name() + " is in its start-up delay", `wait until "raftvip status" no longer says so`}, true
 	case short.addresses > 0:
 		return Harm{fmt.Sprintf("%s %s, fewer than %s", target.name(), target.Coverage, owner.name()), fixFirst}, true
 	case short.services > 0:

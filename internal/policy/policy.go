@@ -56,6 +56,8 @@ type Node struct {
 	LastWorked LastWorked
 	// JustStarted names a service, check or VRRP router that has only just begun to work, or is "".
 	JustStarted string
+	// InDelay: as the owner, it would not serve before its start-up delay ends.
+	InDelay bool
 	// Degraded: some weighted check of it fails and lowers its priority. It does
 	// not prevent owning. For keepalived's nopreempt to the letter
 	// (nopreempt_strict) the caller leaves this false for the owner.
@@ -182,7 +184,7 @@ func (n Node) whyNotReady() string {
 	return cause.NotReady.Text(n.name()) + " " + cmp.Or(n.Awaited, "its checks")
 }
 
-// Rank returns the IDs of the eligible nodes, the best first: those that clients are
+// Rank returns the IDs of the eligible nodes, the best first: those in no start-up delay, of these those that clients are
 // known to reach, of these those that can put up
 // most addresses, of these those with the fewest services down, then those whose file lacks nothing,
 // and of these the one with the highest priority. Among equal
@@ -209,6 +211,7 @@ func ranked(nodes []Node, owner string) []Node {
 	}
 	slices.SortFunc(out, func(a, b Node) int {
 		if c := cmp.Or(
+			falseFirst(a.InDelay, b.InDelay),
 			emptyFirst(a.Settling, b.Settling),
 			a.shortOf(b).order(),
 			emptyFirst(a.Lacks, b.Lacks),
@@ -225,6 +228,16 @@ func ranked(nodes []Node, owner string) []Node {
 		return cmp.Or(strings.Compare(a.Tie, b.Tie), strings.Compare(a.ID, b.ID))
 	})
 	return out
+}
+
+func falseFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
 }
 
 func emptyFirst(a, b string) int { return cmp.Compare(min(len(a), 1), min(len(b), 1)) }

@@ -109,6 +109,18 @@ func TestNodeWithAMasterHookKeepsItsStartupDelay(t *testing.T) {
 	}
 }
 
+// An interrupted migration turns VRRP on again.
+func TestOwnerThatBeginsToSpeakAgainHasNoDelayLeft(t *testing.T) {
+	r := ownsInDelay(t, 20*time.Second, func(r *rig) { r.tracked.HasMasterHook = true })
+	for _, mode := range []string{"", r.state.Instances[0].VRRP} {
+		r.state.Instances[0].VRRP = mode
+		r.turn(true, false, true)
+	}
+	if !r.last().st.Entitled {
+		t.Error("the node has served without VRRP, and may not become master with it")
+	}
+}
+
 func TestMemberReportsThatItHearsNoMaster(t *testing.T) {
 	const now = 10 * time.Second
 	heard := func(ago time.Duration) vrrpnet.Speaker {

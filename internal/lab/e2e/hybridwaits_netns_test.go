@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -114,6 +115,29 @@ func TestHybridGuideStartupDelayAfterAnInterruptedWatch(t *testing.T) {
 			t.Errorf("Ctrl-C has not ended the watch:\n%s", r.Text)
 		}
 		f.awaitPageFrom(lb1)
+	})
+}
+
+func TestHybridGuideStartupDelayBehindAHook(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	f := newFleet(t, 3)
+	must(t, f.lab.RouteVia(f.ctx, f.lab.Client(0)))
+	f.installPatient()
+	f.startNamingHAProxy()
+	lb1, lb2, lb3 := f.machines[0], f.machines[1], f.machines[2]
+	for i, m := range f.machines {
+		in := Instance{Name: "web", VRID: 51, Priority: 150 - 10*i, AdvertInt: "1", Version: 3, VIPs: []netip.Addr{documentedVIP}, More: []string{"vrrp hybrid", "notify_master /bin/true"}}
+		must(t, m.WriteFile(ownFile, delaysStart+f.run(m, "cat "+ownFile)+in.Conf(), 0o640))
+	}
+	f.found(f.machines, "")
+	f.awaitPageFrom(lb1)
+	f.prints(lb1, "raftvip status", "healthy")
+	f.servesThrough("moves during the delay of the second node", time.Second, func() {
+		f.run(lb2, "systemctl restart raftvip")
+		f.prints(lb1, "raftvip status", "lb2 is in its start-up delay")
+		f.refuses(lb1, "raftvip transfer lb2", "lb2 is in its start-up delay")
+		f.run(lb1, "systemctl stop raftvip")
+		f.awaitPageFrom(lb3)
 	})
 }
 

@@ -62,3 +62,20 @@ func TestStartupDelayHoldsBackOnlyItsOwnGroup(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeThatWaitsGetsNoMoveBeforeAReadyOne(t *testing.T) {
+	s := &state.State{Nodes: map[string]state.NodeRecord{"a": {}, "b": {}, "c": {}}, Instances: []state.Instance{{Name: "V"}}}
+	report := func(priority int, waits bool) Seen {
+		return Seen{Known: true, NodeReport: NodeReport{
+			GroupReport: GroupReport{Check: check.Report{Ready: true, Priority: priority}}, VRRP: map[string]VirtualRouter{"V": {Waits: waits}},
+		}}
+	}
+	yes := func(string) bool { return true }
+	nodes := Candidates(s, state.DefaultGroup, "a", map[string]Seen{"a": report(150, false), "b": report(140, true), "c": report(130, false)}, yes, yes, false)
+	if got, want := policy.Rank(nodes, "a"), []string{"a", "c", "b"}; !slices.Equal(got, want) {
+		t.Errorf("Rank = %v, want %v", got, want)
+	}
+	if harm, harmful := policy.HarmOfLeaving(nodes[:2], "a"); !harmful {
+		t.Errorf("HarmOfLeaving beside a node that waits = %+v, false", harm)
+	}
+}

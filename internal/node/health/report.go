@@ -243,6 +243,7 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 			Hooks: h.Hooks, HasMasterHook: h.Duties.MasterHook, GaveUp: h.GaveUp, Lacks: LackOf(s, id, reports).String(),
 		}
 		p.Failures, p.Penalty, p.JustStarted = h.Failures(), h.penalty(), cmp.Or(h.justStarted(), h.delayedRouter(s.Instances))
+		p.InDelay = slices.ContainsFunc(s.Instances, func(in state.Instance) bool { return h.VRRP[in.Name].Waits })
 		p.Settling, p.LastWorked = display.Clean(h.Settling), h.lastWorked()
 		p.Hooks.Preparing = display.Clean(h.Hooks.Preparing)
 		if shared, differs := scores[id]; differs {
