@@ -128,10 +128,10 @@ func (h *simHost) startUnit() {
 
 // retryStart starts the unit again after RestartSec, unless a hook stops it meanwhile.
 func (h *simHost) retryStart() {
-	const restartSec = 1100 * time.Millisecond // the attempts must not keep step with the tracker's questions
+	const restartAfter = 1100 * time.Millisecond // the attempts must not keep step with the tracker's questions
 	h.setUnit(unitRetrying, false)
 	start := h.starts
-	h.after(restartSec, func() {
+	h.after(restartAfter, func() {
 		if start == h.starts {
 			h.stopUnit()
 			h.startUnit()
