@@ -115,24 +115,11 @@ func requireRaisedTimeout(t *testing.T, n *cluster.Node, said api.Cluster) {
 // TestOldPairDataDirectoriesOpen opens both nodes of a pair in which lb1 failed and lb2 then stopped. lb2
 // must still hold the third vote, and lb1 must rejoin the same pair.
 func TestOldPairDataDirectoriesOpen(t *testing.T) {
-	// Under a register, lb1 failed before it could learn that it had lost the vote.
-	for version, other := range map[string]pair.Stance{
-		"6c70adf5-lan": pair.Out, "6c70adf5-register": pair.Shared,
-		"663eb8be-lan": pair.Out, "663eb8be-register": pair.Shared, "663eb8be-service": pair.Out,
-		"55039196-lan": pair.Out, "55039196-register": pair.Shared, "55039196-service": pair.Out, "55039196-settings": pair.Out,
-		"65ed2457-lan": pair.Out, "65ed2457-register": pair.Shared, "65ed2457-service": pair.Out, "65ed2457-settings": pair.Out,
-		"65ed2457-cloud": pair.Out,
-		"0eb6eba4-lan":   pair.Out, "0eb6eba4-register": pair.Shared, "0eb6eba4-service": pair.Out, "0eb6eba4-settings": pair.Out,
-		"0eb6eba4-cloud": pair.Out,
-		"23aa12c0-lan":   pair.Out, "23aa12c0-register": pair.Shared, "23aa12c0-service": pair.Out, "23aa12c0-settings": pair.Out,
-		"23aa12c0-cloud": pair.Out,
-		"cbb6ade5-lan":   pair.Out, "cbb6ade5-register": pair.Shared, "cbb6ade5-service": pair.Out, "cbb6ade5-settings": pair.Out,
-		"cbb6ade5-cloud": pair.Out,
-		"d5290bb8-lan":   pair.Out, "d5290bb8-register": pair.Shared, "d5290bb8-service": pair.Out, "d5290bb8-settings": pair.Out,
-		"d5290bb8-cloud": pair.Out,
-		"c3a4bdd5-lan":   pair.Out, "c3a4bdd5-register": pair.Shared, "c3a4bdd5-service": pair.Out, "c3a4bdd5-settings": pair.Out,
-		"c3a4bdd5-cloud": pair.Out, "c3a4bdd5-page": pair.Out,
-	} {
+	for _, version := range archivesOf(isPair) {
+		other := pair.Out
+		if strings.HasSuffix(version, "-register") { // lb1 failed before it could learn that it had lost the vote
+			other = pair.Shared
+		}
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			dir := unpack(t, "testdata/written/"+version+".tar.gz")

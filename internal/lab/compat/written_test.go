@@ -250,7 +250,7 @@ func requireCommit(t *testing.T, nodes ...*cluster.Node) {
 // TestOldDataDirectoriesOpen opens the data directories of each old version, finds all that the old
 // version reported, and runs the cluster from them.
 func TestOldDataDirectoriesOpen(t *testing.T) {
-	for _, version := range []string{"c9b7863", "262af67", "5ed6bda", "6c70adf5-voters", "663eb8be-voters", "55039196-voters", "65ed2457-voters", "0eb6eba4-voters", "23aa12c0-voters", "cbb6ade5-voters", "d5290bb8-voters", "c3a4bdd5-voters"} {
+	for _, version := range append(archivesOf(isVoters), "c9b7863", "262af67", "5ed6bda") {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			dir := unpack(t, "testdata/written/"+version+".tar.gz")
@@ -274,40 +274,14 @@ func TestOldDataDirectoriesOpen(t *testing.T) {
 // TestOldBackupsRecover reads the backups of each old version and recovers a cluster from each. Versions
 // c9b7863 and 262af67 had no backups.
 func TestOldBackupsRecover(t *testing.T) {
-	for _, name := range []string{
-		"5ed6bda/backup", "6c70adf5-voters/lb1.backup", "6c70adf5-voters/lb2.backup", "6c70adf5-voters/lb3.backup",
-		"6c70adf5-lan/lb1.backup", "6c70adf5-lan/lb2.backup", "6c70adf5-register/lb1.backup", "6c70adf5-register/lb2.backup",
-		"663eb8be-voters/lb1.backup", "663eb8be-voters/lb2.backup", "663eb8be-voters/lb3.backup",
-		"663eb8be-lan/lb1.backup", "663eb8be-lan/lb2.backup", "663eb8be-register/lb1.backup", "663eb8be-register/lb2.backup",
-		"663eb8be-service/lb1.backup", "663eb8be-service/lb2.backup",
-		"55039196-voters/lb1.backup", "55039196-voters/lb2.backup", "55039196-voters/lb3.backup",
-		"55039196-lan/lb1.backup", "55039196-lan/lb2.backup", "55039196-register/lb1.backup", "55039196-register/lb2.backup",
-		"55039196-service/lb1.backup", "55039196-service/lb2.backup", "55039196-settings/lb1.backup", "55039196-settings/lb2.backup",
-		"65ed2457-voters/lb1.backup", "65ed2457-voters/lb2.backup", "65ed2457-voters/lb3.backup",
-		"65ed2457-lan/lb1.backup", "65ed2457-lan/lb2.backup", "65ed2457-register/lb1.backup", "65ed2457-register/lb2.backup",
-		"65ed2457-service/lb1.backup", "65ed2457-service/lb2.backup", "65ed2457-settings/lb1.backup", "65ed2457-settings/lb2.backup",
-		"65ed2457-cloud/lb1.backup", "65ed2457-cloud/lb2.backup",
-		"0eb6eba4-voters/lb1.backup", "0eb6eba4-voters/lb2.backup", "0eb6eba4-voters/lb3.backup",
-		"0eb6eba4-lan/lb1.backup", "0eb6eba4-lan/lb2.backup", "0eb6eba4-register/lb1.backup", "0eb6eba4-register/lb2.backup",
-		"0eb6eba4-service/lb1.backup", "0eb6eba4-service/lb2.backup", "0eb6eba4-settings/lb1.backup", "0eb6eba4-settings/lb2.backup",
-		"0eb6eba4-cloud/lb1.backup", "0eb6eba4-cloud/lb2.backup",
-		"23aa12c0-voters/lb1.backup", "23aa12c0-voters/lb2.backup", "23aa12c0-voters/lb3.backup",
-		"23aa12c0-lan/lb1.backup", "23aa12c0-lan/lb2.backup", "23aa12c0-register/lb1.backup", "23aa12c0-register/lb2.backup",
-		"23aa12c0-service/lb1.backup", "23aa12c0-service/lb2.backup", "23aa12c0-settings/lb1.backup", "23aa12c0-settings/lb2.backup",
-		"23aa12c0-cloud/lb1.backup", "23aa12c0-cloud/lb2.backup",
-		"cbb6ade5-voters/lb1.backup", "cbb6ade5-voters/lb2.backup", "cbb6ade5-voters/lb3.backup",
-		"cbb6ade5-lan/lb1.backup", "cbb6ade5-lan/lb2.backup", "cbb6ade5-register/lb1.backup", "cbb6ade5-register/lb2.backup",
-		"cbb6ade5-service/lb1.backup", "cbb6ade5-service/lb2.backup", "cbb6ade5-settings/lb1.backup", "cbb6ade5-settings/lb2.backup",
-		"cbb6ade5-cloud/lb1.backup", "cbb6ade5-cloud/lb2.backup",
-		"d5290bb8-voters/lb1.backup", "d5290bb8-voters/lb2.backup", "d5290bb8-voters/lb3.backup",
-		"d5290bb8-lan/lb1.backup", "d5290bb8-lan/lb2.backup", "d5290bb8-register/lb1.backup", "d5290bb8-register/lb2.backup",
-		"d5290bb8-service/lb1.backup", "d5290bb8-service/lb2.backup", "d5290bb8-settings/lb1.backup", "d5290bb8-settings/lb2.backup",
-		"d5290bb8-cloud/lb1.backup", "d5290bb8-cloud/lb2.backup",
-		"c3a4bdd5-voters/lb1.backup", "c3a4bdd5-voters/lb2.backup", "c3a4bdd5-voters/lb3.backup",
-		"c3a4bdd5-lan/lb1.backup", "c3a4bdd5-lan/lb2.backup", "c3a4bdd5-register/lb1.backup", "c3a4bdd5-register/lb2.backup",
-		"c3a4bdd5-service/lb1.backup", "c3a4bdd5-service/lb2.backup", "c3a4bdd5-settings/lb1.backup", "c3a4bdd5-settings/lb2.backup",
-		"c3a4bdd5-cloud/lb1.backup", "c3a4bdd5-cloud/lb2.backup", "c3a4bdd5-page/lb1.backup", "c3a4bdd5-page/lb2.backup",
-	} {
+	backups := []string{"5ed6bda/backup"}
+	for _, archive := range archivesOf(isVoters) {
+		backups = append(backups, archive+"/lb1.backup", archive+"/lb2.backup", archive+"/lb3.backup")
+	}
+	for _, archive := range archivesOf(isPair) {
+		backups = append(backups, archive+"/lb1.backup", archive+"/lb2.backup")
+	}
+	for _, name := range backups {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			version, file, _ := strings.Cut(name, "/")
