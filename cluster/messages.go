@@ -116,7 +116,7 @@ type Report struct {
 	Applied uint64 `json:"applied"`
 	// Clock is the node's wall clock, which is used to detect wrong clocks.
 	Clock time.Time `json:"clock"`
-	// MinHeartbeat is the shortest heartbeat timeout that the node's guard and Auto.Floor allow. 0
+	// MinHeartbeat is the shortest heartbeat timeout that the node's guard, its tie-breaker and Auto.Floor allow. 0
 	// means no limit.
 	MinHeartbeat time.Duration `json:"min_heartbeat,omitempty"`
 	// Auto is what the node knows about the pauses of members.

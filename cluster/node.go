@@ -52,6 +52,8 @@ type Options struct {
 	// MinHeartbeat is the shortest heartbeat timeout at which this node's guard can keep a lease. 0
 	// means no limit.
 	MinHeartbeat time.Duration
+	// WantedHeartbeat, which may be nil, returns a further lower limit that can change while the node runs.
+	WantedHeartbeat func() time.Duration
 	// AutoHeartbeat, if not nil, lets repeated pauses of members raise a configured timeout of
 	// AutoHeartbeatMin. It returns how far. The lowest limit of all members applies.
 	AutoHeartbeat func() (limit time.Duration)

@@ -143,7 +143,7 @@ func (f pairFacts) refuseRegrouping(c state.Command) error {
 		return nil
 	}
 	return state.Refuse(state.CodeNotReady, "start or remove the other node, and try again",
-		"under tiebreak lan, an address moves to another ownership group only while both nodes respond")
+		"under tiebreak %s, an address moves to another ownership group only while both nodes respond", s.Pair.Tiebreak.Mode)
 }
 
 // growing reports whether a member other than these voters is running, and so will vote soon.

@@ -220,12 +220,16 @@ func (n *Node) reportWhile(ctx context.Context, known string) (heard bool) {
 func (n *Node) report(ctx context.Context) (heard bool) {
 	applied, leading := n.persisted.reported.Load(), n.group.Standing().Leading
 	disk, unheard, auto := n.DiskHealth(), n.findUnheard(), n.updateAutoHeartbeat()
+	var wanted time.Duration
+	if n.opts.WantedHeartbeat != nil {
+		wanted = n.opts.WantedHeartbeat()
+	}
 	n.reports.mu.Lock()
 	n.reports.own.Disk, n.reports.own.Unheard = disk, unheard
 	n.reports.own.NodeID = n.opts.Identity.NodeID
 	n.reports.own.Address = n.Advertise()
 	n.reports.own.Applied = applied
-	n.reports.own.MinHeartbeat, n.reports.own.Auto = max(n.opts.MinHeartbeat, auto.Floor), auto
+	n.reports.own.MinHeartbeat, n.reports.own.Auto = max(n.opts.MinHeartbeat, auto.Floor, wanted), auto
 	n.reports.own.Level = state.FeatureLevel
 	n.reports.own.Clock = time.Now()
 	n.reports.own.Run = n.holders.Run

@@ -145,6 +145,8 @@ package group
 //	                                           tiebreak.TestStandbyThatWouldMissALiveOwnerDoesNotTakeOver
 //	two stand-ins stay                         lan.TestWhenAnOwnerYields
 //	stand-in supports its peer's lease         TestStandInPromisesNothing, TestRepliesOfAStandInDoNotExtendALease
+//	routed leader yields to a cut-off standby  tiebreak.TestRoutedPair (a needless move)
+//	two routed owners stay                     tiebreak.TestRoutedPair
 //	gate outlasts the marks                    TestDeposedLeaderIsAStandInUntilItsGateShuts
 //	hand-over while standing in                TestReleaseEndsTheLeaseFromTheLAN
 //	new voter outvotes a stand-in              cluster.TestThirdVoterExistsOnlyInAPair

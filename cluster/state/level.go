@@ -17,7 +17,7 @@ import (
 //
 // The state's level is the lowest level of its members. The leader raises it when all members
 // report a higher one; see AutomaticLevel.
-const FeatureLevel = 11
+const FeatureLevel = 12
 
 // AutomaticLevel is the highest level that the leader sets on its own. A higher level is set when
 // an operator first uses one of its features, so an upgrade can be undone until then.
@@ -183,6 +183,9 @@ func EncodeCommand(c Command, level int) ([]byte, error) {
 	}
 	if c.Tiebreak != nil && c.Tiebreak.Mode == TiebreakCloud {
 		needs, field = max(needs, CloudLevel), "tiebreak cloud"
+	}
+	if c.Tiebreak != nil && c.Tiebreak.Mode == TiebreakRouted {
+		needs, field = max(needs, RoutedLevel), "tiebreak routed"
 	}
 	if c.Set != nil && c.Set.servesPageOnNodes() {
 		needs, field = max(needs, nodePageLevel), "the status page on each node's address"

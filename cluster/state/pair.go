@@ -11,6 +11,9 @@ import (
 // PairLevel is the first feature level at which two voters can have a tie-breaker.
 const PairLevel = 7
 
+// RoutedLevel is the first feature level that has TiebreakRouted.
+const RoutedLevel = 12
+
 // A TiebreakMode says how a node of a pair comes to hold the third vote.
 type TiebreakMode string
 
@@ -28,10 +31,14 @@ const (
 	TiebreakRegister TiebreakMode = "register"
 	// TiebreakCloud is like TiebreakLAN, but a cloud provider's API decides. It needs CloudLevel.
 	TiebreakCloud TiebreakMode = "cloud"
+	// TiebreakRouted is like TiebreakCloud without an API: a silent peer counts as dead. It needs RoutedLevel.
+	TiebreakRouted TiebreakMode = "routed"
 )
 
 // StandsIn reports whether a node may own without its peer and without the third vote.
-func (m TiebreakMode) StandsIn() bool { return m == TiebreakLAN || m == TiebreakCloud }
+func (m TiebreakMode) StandsIn() bool {
+	return m == TiebreakLAN || m == TiebreakCloud || m == TiebreakRouted
+}
 
 // NoGateway is the Tiebreak.Gateway with which a carrier on the interface is enough.
 const NoGateway = "none"
@@ -76,7 +83,7 @@ var randomName = regexp.MustCompile(`^[A-Za-z0-9]{8,64}$`)
 
 func (t Tiebreak) valid() bool {
 	switch t.Mode {
-	case TiebreakOff, TiebreakAuto, TiebreakOwner, TiebreakCloud:
+	case TiebreakOff, TiebreakAuto, TiebreakOwner, TiebreakCloud, TiebreakRouted:
 		return t == Tiebreak{Mode: t.Mode}
 	case TiebreakLAN:
 		ip, err := netip.ParseAddr(t.Gateway)

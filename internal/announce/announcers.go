@@ -54,8 +54,8 @@ type Config struct {
 
 	// Peers returns the announcers of the other nodes that can own, by node name.
 	Peers func() map[string][]api.Announcer
-	// Apart reports whether a group misses its peer under tiebreak cloud.
-	Apart func(group string) bool
+	// Apart reports whether a group misses its peer under tiebreak cloud, and ApartRouted under tiebreak routed.
+	Apart, ApartRouted func(group string) bool
 	// Useless reports whether this node could serve no client of a group.
 	Useless func(group string) bool
 	// Indispensable reports whether no other node could serve a group's clients as well. guarded means that only an owner answers.

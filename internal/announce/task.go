@@ -64,8 +64,17 @@ func (a *Announcers) advance(t *task) time.Duration {
 		l = a.leaseOf(t.group)
 	}
 	now := a.Now()
-	a.step(t, now, schedule.Lease{Epoch: l.epoch, Until: l.until, Apart: a.Apart != nil && t.byProvider && a.Apart(t.group)})
+	a.step(t, now, schedule.Lease{Epoch: l.epoch, Until: l.until, Apart: a.mayHaveRival(t)})
 	return now
+}
+
+// mayHaveRival reports whether the peer may be asking for a task's addresses too. Two drivers that correct each
+// other would move them for as long as a split lasts.
+func (a *Announcers) mayHaveRival(t *task) bool {
+	if t.byProvider {
+		return a.Apart != nil && a.Apart(t.group)
+	}
+	return t.owned && t.by.Kind == config.AnnounceExec && a.ApartRouted != nil && a.ApartRouted(t.group)
 }
 
 // tick sends the requests that are due and returns the delay until the next. The caller holds mu.

@@ -58,3 +58,24 @@ func TestOwnerKeepsPreflightWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichAnnouncerAsksOnceInASplit(t *testing.T) {
+	always := func(string) bool { return true }
+	owned := func(by config.Announcement) *task {
+		return &task{unit: unit{owned: true, by: config.Announcer{Kind: by}}}
+	}
+	for name, tt := range map[string]struct {
+		config Config
+		task   *task
+		want   bool
+	}{
+		"a provider under cloud":  {Config{Apart: always}, &task{unit: unit{byProvider: true}}, true},
+		"a command under routed":  {Config{ApartRouted: always}, owned(config.AnnounceExec), true},
+		"BGP under routed":        {Config{ApartRouted: always}, owned(config.AnnounceBGP), false},
+		"a command with its peer": {Config{}, owned(config.AnnounceExec), false},
+	} {
+		if got := (&Announcers{Config: tt.config}).mayHaveRival(tt.task); got != tt.want {
+			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+		}
+	}
+}

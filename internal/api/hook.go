@@ -23,12 +23,14 @@ type Hook struct {
 	Output string `json:"output,omitempty"`
 	// Retry is true while the command runs again after a failure. Result and Output are then those of that failure.
 	Retry bool `json:"retry,omitempty"`
+	// Outdated is true if the command ended under hook_overlap, after its state had. Its result is then no failure.
+	Outdated bool `json:"outdated,omitempty"`
 }
 
 // Failed reports whether the last run that has ended was a failure. A retry changes that only by its success.
 func (h Hook) Failed() bool {
 	succeeded := h.Exited && h.Status == 0
-	return h.Retry || !h.Running && !succeeded
+	return h.Retry || !h.Running && !succeeded && !h.Outdated
 }
 
 // A MasterHook is an instance or sync group of an owner whose commands for MASTER have not succeeded.

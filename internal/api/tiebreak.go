@@ -42,9 +42,12 @@ type TiebreakLogin struct {
 	Dropbear bool `json:"dropbear,omitempty"`
 }
 
+// IsRouted reports whether a cluster is a pair under tiebreak routed. It is false for nil.
+func (t *Tiebreak) IsRouted() bool { return t != nil && t.Mode == "routed" }
+
 // Tiebreak is the state of the third vote of a pair.
 type Tiebreak struct {
-	// Mode is off, owner, lan or register. Setting is the same as an operator writes it.
+	// Mode is off, owner, lan, cloud, routed or register. Setting is the same as an operator writes it.
 	Mode    string `json:"mode"`
 	Setting string `json:"setting"`
 	// Promise says what the pair survives, and whether two nodes can answer.
@@ -61,6 +64,12 @@ type Tiebreak struct {
 	Gateway string `json:"gateway,omitempty"`
 	// FiltersARP is true if the network drops or answers the nodes' ARP probes, as in many clouds.
 	FiltersARP bool `json:"filters_arp,omitempty"`
+	// NoLAN says why lan cannot give a pair its failover, whatever is repaired. It is "" unless the pair lacks one.
+	NoLAN string `json:"no_lan,omitempty"`
+	// Unchosen is true until an operator has set a tie-breaker, or the usual one has passed its test.
+	Unchosen bool `json:"unchosen,omitempty"`
+	// SuitsRouted is true if such a pair is new, has no single writer, and has a hook or an announcer that can deliver its addresses.
+	SuitsRouted bool `json:"suits_routed,omitempty"`
 	// Nodes has this node first. It is empty unless the cluster is a pair with a third vote.
 	Nodes []TiebreakNode `json:"nodes,omitempty"`
 	// Away is set while the other node of a pair with a third vote does not respond.

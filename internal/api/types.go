@@ -109,7 +109,7 @@ type Group struct {
 	Unknown bool `json:"owner_unknown,omitempty"`
 	// Takeover is the entry of the history that made Owner the owner, if this node has it.
 	Takeover *Move `json:"takeover,omitempty"`
-	// StandIn is true if this node owns the group without its peer, under the tie-breaker lan.
+	// StandIn is true if this node owns the group without its peer, under the tie-breaker lan, cloud or routed.
 	StandIn bool `json:"stand_in,omitempty"`
 	// Why explains why that node is the owner, why there is no owner, or why the owner is unknown.
 	Why string `json:"why"`
@@ -121,6 +121,8 @@ type Group struct {
 	// LeaseRemaining is the time left of this node's lease, or 0 if it has no lease.
 	LeaseRemaining float64   `json:"lease_remaining_seconds"`
 	Addresses      []Address `json:"addresses"`
+	// Addressless names the group's instances if none of them has an address. The owner is their master.
+	Addressless []string `json:"addressless,omitempty"`
 	// Voters is the number of nodes that vote in the group. A new member votes in a group as soon
 	// as it has that group's log.
 	Voters int `json:"voters,omitempty"`
@@ -157,6 +159,8 @@ type GroupNode struct {
 	Services []Service `json:"services,omitempty"`
 	// Ports are the TCP ports on which it serves the group, or would.
 	Ports []Port `json:"ports,omitempty"`
+	// HasMasterHook is true if the node runs a command when it takes the group over.
+	HasMasterHook bool `json:"has_master_hook,omitempty"`
 	// VRRPBackupOf names the hybrid instances in which it is not the master. A witness, which hears no VRRP, judges by it.
 	VRRPBackupOf []string `json:"-"`
 	// NoVRRPMasterOf names those of them in which it hears no master either.
@@ -164,6 +168,9 @@ type GroupNode struct {
 	// DelayedIn names the hybrid instances that it would not take over before its start-up delay ends.
 	DelayedIn []string `json:"-"`
 }
+
+// NeedsOwner reports whether the group has an address, or an instance that does without one.
+func (g Group) NeedsOwner() bool { return len(g.Addresses)+len(g.Addressless) > 0 }
 
 // Kinds of troubles.
 const (

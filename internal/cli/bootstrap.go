@@ -274,7 +274,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	}
 	follow.print(out, c)
 	printLines(out, "virtual address ", spoken)
-	if len(probes)+len(spoken) == 0 {
+	if !placement.HasWork(instances) && len(spoken) == 0 {
 		fmt.Fprintln(out, "no virtual address yet; add one with: raftvip vip add 192.0.2.10/24@eth0")
 	}
 	join := server.JoinCommand(id.Chosen, token.Text())
@@ -468,6 +468,14 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 			}
 		}
 		tested = got
+		if err := test.advertised(cmd.Context(), tested.Nodes, c.Raft.Peers, func(ctx context.Context, member string) error {
+			probe := req
+			probe.Clock = time.Now()
+			_, _, err := cluster.Join(ctx, member, token, external, probe)
+			return err
+		}); err != nil {
+			return err
+		}
 		id.Chosen = preferMembersLAN(id, c, tested.Nodes, test, func(own string) error { return send(own, true) })
 		if !id.Witness {
 			if _, err := tryCloud(cmd.Context(), server.CloudTrial{Cloud: tested.Cloud, File: c, Instances: tested.Instances}, n.name, cmd.ErrOrStderr()); err != nil {
@@ -517,7 +525,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	switch {
 	case err != nil || !paired:
 	case n.now:
-		reportPair(cmd.Context(), g, out, cmd.ErrOrStderr())
+		err = reportPair(cmd.Context(), g, out, cmd.ErrOrStderr(), routedAfterJoin)
 	default:
 		fmt.Fprintln(out, newPair)
 	}

@@ -8,6 +8,9 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"slices"
+	"sync"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
@@ -39,6 +42,38 @@ func (p portTest) outward(ctx context.Context) error {
 	}
 	return api.WithHint(err, dialerr.CauseOf(err).Advice(p.member))
 }
+
+// advertised refuses a join if this node reaches no member where its daemon will call it. The operator may have given
+// another address. ask repeats the test of the join with one member, which also proves that it is that cluster.
+func (p portTest) advertised(ctx context.Context, members []state.NodeRecord, peers []string, ask func(ctx context.Context, member string) error) error {
+	addresses := slices.Clone(peers)
+	for _, m := range members {
+		addresses = append(addresses, m.Address)
+	}
+	if len(members) == 0 || slices.Contains(addresses, p.member) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, advertisedWithin)
+	results := make(chan error, len(addresses))
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	defer cancel()
+	for _, address := range addresses {
+		asking.Go(func() { results <- ask(ctx, address) })
+	}
+	for range addresses {
+		err := <-results
+		if _, refused := errors.AsType[*state.Refusal](err); err == nil || refused { // this node does not listen meanwhile
+			return nil
+		}
+	}
+	first := members[0]
+	return api.WithHint(fmt.Errorf("%s advertises %s, and this machine does not reach it there; nothing was changed", first.Name, first.Address),
+		fmt.Sprintf(`open that port; or write "advertise %s" in the raft block of the node at that address, and run raftvip reload there; then repeat this command`, p.member))
+}
+
+// advertisedWithin allows for a lost packet.
+const advertisedWithin = 5 * time.Second
 
 // dialledItself reports whether a connection has failed at an address where this node is going to listen.
 func (p portTest) dialledItself(err error) (own netip.Addr, dialled bool) {

@@ -70,7 +70,7 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 			context.AfterFunc(ctx, stop)
 			err = m.Run(ctx)
 			if madePair := m.Complete() && (o.Peer != "" || o.Finish); madePair {
-				reportPair(ctx, g, m.Out, m.Progress)
+				err = errors.Join(err, reportPair(ctx, g, m.Out, m.Progress, m.WantsRouted))
 			}
 			return err
 		},

@@ -69,7 +69,7 @@ func printSummary(w io.Writer, st api.Status) {
 	}
 	printVRRP(w, st.VRRP)
 	fmt.Fprintln(w)
-	if g := st.Groups; len(g) == 1 && len(g[0].Addresses) == 0 {
+	if g := st.Groups; len(g) == 1 && !g[0].NeedsOwner() {
 		fmt.Fprintln(w, noAddresses)
 	} else if len(g) == 1 && g[0].Takeover != nil {
 		m := g[0].Takeover
@@ -81,6 +81,7 @@ func printSummary(w io.Writer, st api.Status) {
 	}
 	fmt.Fprintln(w, "cluster  ", cluster)
 	printDelivery(w, st.Announcers)
+	printRoutedDelivery(w, st)
 	if st.Cluster.Heartbeat.Why != "" { // it was raised
 		printTimeout(w, st.Cluster)
 	}
@@ -137,6 +138,7 @@ func printDetails(w io.Writer, st api.Status) {
 	fmt.Fprintf(w, "cluster   %s, leader %s, term %d, %s\n", st.Cluster.ID, cmp.Or(st.Cluster.Leader, "none"), st.Cluster.Term, votersText(st))
 	printTiebreak(w, st.Tiebreak, st.Health.State == api.Healthy)
 	printDelivery(w, st.Announcers)
+	printRoutedDelivery(w, st)
 	printTimeout(w, st.Cluster)
 	if text := versionsText(st); text != "" {
 		fmt.Fprintln(w, "versions ", text)
@@ -228,8 +230,10 @@ func printGroup(w io.Writer, g api.Group) {
 		fmt.Fprintf(w, "why       %s\n", display.Line(g.Why))
 	}
 	fmt.Fprintln(w, "here     ", hereText(g))
-	if len(g.Addresses) == 0 {
+	if !g.NeedsOwner() {
 		fmt.Fprintln(w, "\n"+noAddresses)
+	}
+	if len(g.Addresses) == 0 {
 		return
 	}
 	fmt.Fprintln(w)
@@ -290,7 +294,7 @@ func unownedWhy(groups []api.Group) (lines []string) {
 	var whys []string
 	names := make(map[string][]string)
 	for _, g := range groups {
-		if g.Owner == "" && g.Why != "" && len(g.Addresses) > 0 {
+		if g.Owner == "" && g.Why != "" && g.NeedsOwner() {
 			if names[g.Why] == nil {
 				whys = append(whys, g.Why)
 			}

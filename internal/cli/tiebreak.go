@@ -2,12 +2,11 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -15,7 +14,6 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/register"
-	"github.com/raftvip/raftvip/internal/wait"
 )
 
 func tiebreakCommand(g *globals) *cobra.Command {
@@ -59,10 +57,11 @@ Without a register:
 
   lan [gateway ADDRESS|none]   the gateway and ARP decide; some faults give two owners
   cloud                        the provider's API decides; needs --cloud or fencing provider
+  routed                       a silent peer counts as dead, as in VRRP; a split gives two owners
   owner                        survives clean stops and the loss of the standby
   off                          the pair needs both nodes`,
 		Args:      cobra.MinimumNArgs(1),
-		ValidArgs: []string{"lan", "cloud", "owner", "off"},
+		ValidArgs: []string{"lan", "cloud", "routed", "owner", "off"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t, err := config.ParseTiebreak(strings.Join(args, " "))
 			if err != nil {
@@ -133,27 +132,19 @@ func tiebreakText(t api.Tiebreak) string {
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// newPair is what join says about a pair that does not run yet.
-const newPair = `The two nodes form a pair, which survives the loss of either node if its tie-breaker passes
-its test (docs/pair.md). "raftvip status" shows the result.`
-
-// pairWithin limits how long join waits for a new pair to choose its tie-breaker.
-const pairWithin = 15 * time.Second
-
-// reportPair says which tie-breaker the pair of a running daemon has.
-func reportPair(ctx context.Context, g *globals, out, talk io.Writer) {
-	ctx, cancel := context.WithTimeout(ctx, pairWithin)
-	defer cancel()
-	fmt.Fprintln(talk, "waiting for the two nodes to test their tie-breaker ...")
-	for wait.Sleep(ctx, 100*time.Millisecond) == nil {
-		switch st, err := g.status(ctx); {
-		case err != nil: // the daemon may still be starting
-		case len(st.Nodes) > 2:
-			return
-		case st.Tiebreak != nil && !st.Tiebreak.Pending:
-			fmt.Fprintln(out, tiebreakText(*st.Tiebreak))
-			return
+// printRoutedDelivery says how far status can see under tiebreak routed.
+func printRoutedDelivery(w io.Writer, st api.Status) {
+	if !st.Tiebreak.IsRouted() {
+		return
+	}
+	text := "raftvip cannot see where the network delivers; as with VRRP, both nodes own in a split"
+	for _, n := range st.Nodes {
+		hasHook := func(g api.Group) bool {
+			return slices.ContainsFunc(g.Nodes, func(in api.GroupNode) bool { return in.Name == n.Name && in.Owner && in.HasMasterHook })
+		}
+		if n.Alive && len(n.MasterHooks) == 0 && slices.ContainsFunc(st.Groups, hasHook) {
+			text = "the master hook of " + n.Name + " has ended without a failure; " + text
 		}
 	}
-	fmt.Fprintln(out, newPair)
+	fmt.Fprintln(w, "delivery ", wrapValue(text))
 }

@@ -1,6 +1,8 @@
 package config
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config/syntax"
@@ -36,4 +38,13 @@ func (c *Config) HeartbeatLimit(low, high time.Duration) time.Duration {
 		}
 	}
 	return max(low, high)
+}
+
+// RoutedTimeout returns about how long keepalived waits for a silent master: three advertisements of the fastest instance.
+func (c *Config) RoutedTimeout() time.Duration {
+	if len(c.Instances) == 0 {
+		return 3 * time.Second
+	}
+	fastest := slices.MinFunc(c.Instances, func(a, b *Instance) int { return cmp.Compare(a.AdvertInt, b.AdvertInt) })
+	return min(3*fastest.AdvertInt, maxHeartbeat)
 }

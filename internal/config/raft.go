@@ -62,6 +62,7 @@ func raftKeywords(r *Raft, m *Mail) keywords {
 		enum("knock", &r.Knock, "on", "off"),
 		duration("hook_timeout", &r.HookTimeout, "1s", "1h").shownIf(r.HookTimeout > 0),
 		duration("hook_wait", &r.HookWait, "0s", "1h"),
+		enum("hook_overlap", &r.HookOverlap, "on", "off"),
 		enum("smtp_tls", &m.TLS, TLSAuto, TLSRequired, TLSImplicit, TLSOff),
 		word("smtp_user", &m.User, "a name"),
 		absolutePath("smtp_password_file", &m.PasswordFile),
@@ -214,7 +215,7 @@ func ParseTiebreak(text string) (state.Tiebreak, error) {
 	switch text = strings.Join(words, " "); {
 	case text == "off":
 		return state.Tiebreak{}, nil
-	case text == "owner", text == "lan", text == "cloud":
+	case text == "owner", text == "lan", text == "cloud", text == "routed":
 		return state.Tiebreak{Mode: state.TiebreakMode(text)}, nil
 	case text == "lan gateway "+state.NoGateway:
 		return state.Tiebreak{Mode: state.TiebreakLAN, Gateway: state.NoGateway}, nil
@@ -228,7 +229,7 @@ func ParseTiebreak(text string) (state.Tiebreak, error) {
 		location, err := register.Parse(text)
 		return state.Tiebreak{Mode: state.TiebreakRegister, Register: location.String()}, err
 	}
-	return state.Tiebreak{}, errors.New("must be off, owner, lan, lan gateway ADDRESS, cloud, or a register such as ssh://USER@HOST/DIR")
+	return state.Tiebreak{}, errors.New("must be off, owner, lan, lan gateway ADDRESS, cloud, routed, or a register such as ssh://USER@HOST/DIR")
 }
 
 func (l *loader) tiebreak(n *syntax.Node) (string, bool) {

@@ -100,7 +100,7 @@ func (l *loader) onlyForVRRP() {
 		}
 		// Master_Down_Interval (RFC 9568, 6.1), of three missed advertisements and a skew.
 		down := in.AdvertInt*3 + in.AdvertInt*time.Duration(256-in.Priority)/256
-		once(in, "advert_int", "advert_int %s: without VRRP it only delays preemption; a failure is noticed after heartbeat_timeout, which is %s; to match keepalived's delay, write heartbeat_timeout %ss",
+		once(in, "advert_int", "advert_int %s: without VRRP it only delays preemption; a failure is noticed after heartbeat_timeout, which is %s except under tiebreak routed; to match keepalived's delay, write heartbeat_timeout %ss",
 			formatSeconds(in.AdvertInt), l.cfg.Raft.HeartbeatTimeout, formatSeconds(min(down.Round(100*time.Millisecond), maxHeartbeat)))
 	}
 	if pos, ok := l.cfg.Written["global_defs/vrrp_version"]; ok && len(l.instances) > 0 && !slices.ContainsFunc(l.instances, func(in *instanceBlock) bool { return in.vrrp != nil }) {
@@ -293,7 +293,7 @@ func (l *loader) checkFamilies(in *instanceBlock) {
 		l.checkAttached(in)
 		return
 	}
-	if len(in.Addresses) == 0 && !in.noAddresses {
+	if len(in.Addresses) == 0 && !in.noAddresses && !l.cfg.HasMasterHook(in.Instance) {
 		l.warnf(in.Pos, "vrrp_instance %s: no address; write virtual_ipaddress, or no_virtual_ipaddress if that is intended, "+
 			"or name the instance %s for the addresses of init --vip", shorten(in.Name), DefaultInstance)
 		return

@@ -432,6 +432,9 @@ type Raft struct {
 	HookTimeout time.Duration
 	// HookWait limits how long the hooks of a successor wait for those of the previous owner.
 	HookWait time.Duration
+	// HookOverlap says whether the commands of a newer state start while an older one runs: "on", "off", or "" for
+	// the default of the tie-breaker.
+	HookOverlap string
 	// DSCP marks the packets between members, 0 to 63.
 	DSCP int
 	// Knock is "on", "off", or "" for the cluster's setting; see Knocks.

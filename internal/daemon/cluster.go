@@ -57,10 +57,11 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 		AutoHeartbeat: func() time.Duration {
 			return d.file.Config().HeartbeatLimit(cluster.AutoHeartbeatMin, cluster.AutoHeartbeatMax)
 		},
-		Content:        func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
-		OpenRolledBack: true,
-		Order:          d.runners.Order,
-		Sink:           d.runners.Sink, Released: d.runners.Released, RoundTrip: d.timings.RoundTrip,
+		WantedHeartbeat: d.tiebreak.WantedTimeout,
+		Content:         func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
+		OpenRolledBack:  true,
+		Order:           d.runners.Order,
+		Sink:            d.runners.Sink, Released: d.runners.Released, RoundTrip: d.timings.RoundTrip,
 		Owns: d.runners.Owns, Rush: &d.runners.Rush, Deadlines: d.runners.Deadlines, DSCP: c.Raft.DSCP,
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return d.env.Network.Dial(ctx, qos.Dialer(c.Raft.DSCP, placement.Source(d.node.Advertise(), d.isVirtual).Control), network, address)

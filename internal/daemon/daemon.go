@@ -165,10 +165,10 @@ func (d *Daemon) openObservers() {
 	d.observers = reporting.New(reporting.Config{
 		Log: d.log, File: d.file.Config, DataDir: d.data.Path(), Checks: d.checks, Node: d.node, Runners: d.runners, Timings: d.timings,
 		Routers: d.virtualRouters, Kernel: d.kernel.Routes, IsVirtual: d.isVirtual, Witness: d.kernel.Witness(), Service: d.env.Service,
-		Snapshots: &d.snapshots, Inputs: &d.inputs, OpenCloud: d.env.OpenCloud, Apart: d.tiebreak.Apart,
+		Snapshots: &d.snapshots, Inputs: &d.inputs, OpenCloud: d.env.OpenCloud, RunHook: d.env.RunHook, Pair: d.tiebreak,
 	})
 	if d.tiebreak != nil {
-		d.tiebreak.UseAnnouncers(d.observers.Announcers)
+		d.tiebreak.Observe(d.observers.Announcers, d.observers.Hooks.Stage)
 	}
 }
 

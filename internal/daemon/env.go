@@ -13,6 +13,7 @@ import (
 	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
 	"github.com/raftvip/raftvip/internal/dataplane"
 	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/cards/survey"
@@ -49,6 +50,8 @@ type Env struct {
 	Tiebreak tiebreak.Env
 	// OpenCloud is that of announce.Config.
 	OpenCloud func(message.Cloud) announce.Driver
+	// RunHook runs the hooks.
+	RunHook hook.Runner
 	// PauseClock is cluster.Options.PauseClock.
 	PauseClock func() time.Duration
 }

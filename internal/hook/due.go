@@ -77,7 +77,8 @@ func (d done) in(now Present) done {
 
 func (d done) is(now Present) bool {
 	// The count of periods is 0 while an instance speaks no VRRP.
-	return d.state == now.State && (now.State != Master || d.owned.Term == now.Ownership.Term && d.owned.Period >= now.Ownership.Period)
+	samePeriod := d.owned.Term == now.Ownership.Term && d.owned.Period >= now.Ownership.Period
+	return d.state == now.State && (now.State != Master || samePeriod && d.owned.Repeat == now.Ownership.Repeat)
 }
 
 // after returns the record updated with a command that completed for a state.

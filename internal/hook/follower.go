@@ -3,15 +3,12 @@ package hook
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -26,6 +23,9 @@ const (
 	exitTempFail = 75
 	// outdatedAfter is how long a command without hook_timeout may delay a failover, or the commands of a newer state.
 	outdatedAfter = time.Minute
+	// headStart is how long a command runs alone under hook_overlap. States can follow each other within milliseconds,
+	// and the commands would then take effect in any order.
+	headStart = time.Second
 )
 
 var errOutdated = errors.New("a newer state or command waits")
@@ -36,7 +36,7 @@ type Runner interface {
 }
 
 // A follower runs the commands of one subject in sequence. When it falls behind, it skips to the
-// newest state.
+// newest state. Under hook_overlap it leaves the command of an older state running meanwhile.
 type follower struct {
 	runner   Runner
 	settings func() *config.Config
@@ -45,6 +45,7 @@ type follower struct {
 	activity *activity
 	order    *order
 	released AwaitRelease
+	overlap  func() bool
 	wake     chan struct{} // cap 1
 	ended    chan struct{} // closed when it runs nothing more
 
@@ -52,14 +53,20 @@ type follower struct {
 	initial  Present // the first state
 	now      Present
 	progress progress // of now
-	// watch, if not nil, is called with each new state.
-	watch func(Present)
+	// watches are called with each new state, by the context that they end.
+	watches map[context.Context]func(Present)
+	// overtaken counts the commands of older states that still run, and claims those for MASTER that run.
+	overtaken, claims int
+
+	commands sync.WaitGroup
+	// undone means that an overtaken command has succeeded, as a late promotion does. The newer state's commands then run again.
+	undone atomic.Bool
 }
 
 func newFollower(h *Hooks) *follower {
 	return &follower{
 		runner: h.Runner, settings: h.File, log: h.Log, record: h.record, activity: h.activity, order: h.order, released: h.AwaitRelease,
-		wake: make(chan struct{}, 1), ended: make(chan struct{}),
+		overlap: h.overlap, wake: make(chan struct{}, 1), ended: make(chan struct{}), watches: make(map[context.Context]func(Present)),
 	}
 }
 
@@ -74,8 +81,8 @@ func (f *follower) update(now Present) {
 	if f.initial.State == Unknown {
 		f.initial = now
 	}
-	if f.watch != nil {
-		f.watch(now)
+	for _, watch := range f.watches {
+		watch(now)
 	}
 	f.mu.Unlock()
 	if old.State == now.State && old.Ownership == now.Ownership && old.Lower == now.Lower && old.Last == now.Last && old.Hooks == now.Hooks {
@@ -99,14 +106,20 @@ func (f *follower) while(ctx context.Context, least time.Duration, wanted func(P
 		if ctx.Err() != nil {
 			return
 		}
-		f.watch = func(now Present) {
+		f.watches[ctx] = func(now Present) {
 			if !wanted(now) {
 				cancel(errOutdated)
 			}
 		}
-		f.watch(f.now)
+		f.watches[ctx](f.now)
 	})
-	return ctx, func() { timer.Stop(); cancel(nil) }
+	return ctx, func() {
+		timer.Stop()
+		cancel(nil)
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		delete(f.watches, ctx)
+	}
 }
 
 // awaitTurn waits for the hooks of the previous owner. It reports whether the ownership period still lasts.
@@ -134,6 +147,7 @@ func (f *follower) nextState(first bool) Present {
 // follow runs the pending commands until those of the subject's last state have run, or final ends.
 // ctx applies to the commands of all earlier states. running ends when the daemon begins to stop.
 func (f *follower) follow(running, ctx, final context.Context) {
+	defer f.commands.Wait()
 	defer f.order.setHolds(f, false)
 	var d done
 	var pause time.Duration
@@ -145,6 +159,9 @@ func (f *follower) follow(running, ctx, final context.Context) {
 		default:
 		}
 		now := f.nextState(first)
+		if f.undone.Swap(false) {
+			d = done{}
+		}
 		if now.State != Unknown && !d.is(now) {
 			d, pause = d.in(now), 0
 		}
@@ -184,7 +201,7 @@ func (f *follower) follow(running, ctx, final context.Context) {
 				all = false
 			}
 		}
-		f.advance(now, func(p *progress) { p.complete = p.complete || all && !newer })
+		f.advance(now, func(p *progress) { p.tried, p.complete = true, p.complete || all && !newer })
 		ended()
 		prepared()
 		if now.State != Master && !newer {
@@ -215,61 +232,4 @@ func (f *follower) follow(running, ctx, final context.Context) {
 		case <-final.Done():
 		}
 	}
-}
-
-// run runs a command and reports the result. It returns false if the command must be retried.
-// It calls overdue if the command may never end, so that no failover waits for it any longer.
-func (f *follower) run(ctx context.Context, now Present, c call, overdue func()) (ended bool) {
-	file := f.settings()
-	if file.Raft.HookTimeout == 0 {
-		var done func()
-		ctx, done = f.while(ctx, outdatedAfter, func(p Present) bool { return c.stillDue(now, p) })
-		defer done()
-		defer time.AfterFunc(outdatedAfter, func() {
-			f.advance(now, (*progress).outlast)
-			f.record.outlast(now.Subject)
-			overdue()
-		}).Stop()
-	}
-	entry := api.Hook{Kind: now.Kind, Name: now.Name, Hook: c.hook.Keyword, State: string(now.State)}
-	f.advance(now, func(p *progress) { p.begin(&entry) })
-	r, took := f.record.run(ctx, f.runner, entry, script.Command{
-		Argv: append(c.hook.Argv[:len(c.hook.Argv):len(c.hook.Argv)], c.words...), User: c.hook.User, Group: c.hook.Group,
-		Policy: file.Global.ScriptPolicy(), Env: environment(now, f.record.before(now.Subject)), Timeout: file.Raft.HookTimeout,
-	})
-	f.advance(now, func(p *progress) { p.end(entry.Hook, r) })
-	ended = r.Exited && r.Status != exitTempFail
-	attrs := []any{"hook", c.hook.Keyword, strings.ToLower(now.Kind), now.Name, "state", now.State, "took", took.Round(time.Millisecond)}
-	switch {
-	case r.Exited && r.Status == 0:
-		f.log.Info("hook "+r.Text, attrs...)
-	case ended:
-		f.log.Warn("hook "+r.Text, append(attrs, "output", r.Output)...)
-	default:
-		f.log.Warn("hook "+r.Text+"; retrying while this state lasts", append(attrs, "output", r.Output)...)
-	}
-	return ended
-}
-
-// environment returns the variables that give a command details beyond its arguments.
-func environment(now Present, before State) []string {
-	name := "RAFTVIP_INSTANCE"
-	if now.Kind == Group {
-		name = "RAFTVIP_SYNC_GROUP"
-	}
-	return []string{
-		name + "=" + now.Name,
-		"RAFTVIP_GROUP=" + now.OwnedBy,
-		"RAFTVIP_STATE=" + string(now.State),
-		"RAFTVIP_PREVIOUS_STATE=" + string(before),
-		fmt.Sprintf("RAFTVIP_TERM=%d", now.Ownership.Term),
-		fmt.Sprintf("RAFTVIP_PRIORITY=%d", now.Priority),
-		"RAFTVIP_REASON=" + display.Line(now.Reason),
-		"RAFTVIP_ADDRESSES=" + display.Join(now.Addresses, " "),
-	}
-}
-
-func lastLine(s string) string {
-	s = strings.TrimRight(s, "\n")
-	return s[strings.LastIndexByte(s, '\n')+1:]
 }

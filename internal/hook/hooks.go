@@ -32,6 +32,8 @@ type Config struct {
 	Runner  Runner
 	// AwaitRelease is nil without a cluster.
 	AwaitRelease AwaitRelease
+	// OverlapByDefault, which may be nil, returns the default of hook_overlap.
+	OverlapByDefault func() bool
 	// Say sends a one-line status to the service manager.
 	Say func(string)
 	// Started is called when startup_script has ended.
@@ -74,6 +76,17 @@ func New(c Config) *Hooks {
 	return h
 }
 
+// overlap reports whether the commands of a newer state start while an older one runs.
+func (h *Hooks) overlap() bool {
+	file := h.File()
+	if file.Raft.HookOverlap != "" {
+		return file.Raft.HookOverlap == "on"
+	}
+	_, setsWait := file.Written["raft/hook_wait"]
+	needsOrder := setsWait || file.SelectsWriter()
+	return !needsOrder && h.OverlapByDefault != nil && h.OverlapByDefault()
+}
+
 // Wake asks Run to check for state changes. It never blocks.
 func (h *Hooks) Wake() {
 	wait.Notify(h.woken)
@@ -84,7 +97,11 @@ func (h *Hooks) Runs() []api.Hook {
 	if h == nil {
 		return nil
 	}
-	return h.record.runs()
+	runs := h.record.runs()
+	for i, run := range runs {
+		runs[i].Outdated = run.Outdated || run.Result == interrupted && h.overlap()
+	}
+	return runs
 }
 
 // Run follows the state of the instances until ctx ends. Then it waits for released, which is
@@ -194,11 +211,12 @@ func compareSubjects(a, b Subject) int {
 // notify passes a subject's current state to all kinds of notification.
 func (h *Hooks) notify(now Present) {
 	old := h.known[now.Subject]
+	repeats := now.State == old.State && now.Ownership.Repeat != old.Ownership.Repeat
 	for _, e := range between(old, now) {
 		for _, p := range h.pipes {
 			p.write(e.Line())
 		}
-		if now.Hooks.Mail {
+		if now.Hooks.Mail && !repeats {
 			h.mailer.enqueue(e, now)
 		}
 	}
@@ -222,7 +240,7 @@ func (h *Hooks) once(ctx context.Context, o config.Once) {
 	if o.Hook == nil {
 		return
 	}
-	r, took := h.record.run(ctx, h.Runner, api.Hook{Hook: o.Keyword}, script.Command{Argv: o.Argv, User: o.User, Group: o.Group, Policy: h.File().Global.ScriptPolicy(), Timeout: o.Timeout})
+	r, took := h.record.run(ctx, h.Runner, api.Hook{Hook: o.Keyword}, script.Command{Argv: o.Argv, User: o.User, Group: o.Group, Policy: h.File().Global.ScriptPolicy(), Timeout: o.Timeout}, nil)
 	level := slog.LevelInfo
 	if !r.Exited || r.Status != 0 {
 		level = slog.LevelWarn

@@ -207,7 +207,7 @@ func (p *pipe) read(ctx context.Context, h *Hooks) {
 	for {
 		r, took := h.record.run(ctx, h.Runner, api.Hook{Hook: s.Keyword}, script.Command{
 			Argv: append(s.Argv[:len(s.Argv):len(s.Argv)], p.file.Path), User: s.User, Group: s.Group, Policy: p.global.ScriptPolicy(),
-		})
+		}, nil)
 		if ctx.Err() != nil || p.closing.Err() != nil {
 			return
 		}

@@ -12,15 +12,16 @@ import (
 // slowAfter is how long the commands of a takeover may take before status says that the service may be missing.
 const slowAfter = 2 * time.Second
 
-// progress is how far a follower has come with the commands of one state. It is only for display.
+// progress is how far a follower has come with the commands of one state. It delays no command.
 type progress struct {
 	of      done
 	entered time.Time
 	// running is the keyword of the last command that has begun, or "".
-	running  string
-	endless  bool // that command may be the service itself
-	complete bool
-	failures map[string]script.Result // by keyword
+	running string
+	endless bool // that command may be the service itself
+	// tried means that each command has run once, and complete that none will be retried.
+	tried, complete bool
+	failures        map[string]script.Result // by keyword
 }
 
 // masterHook describes the commands of a MASTER. It reports false if they have succeeded, or if there are none.

@@ -34,6 +34,9 @@ type record struct {
 	content recorded
 }
 
+// interrupted is the result of a command that an earlier process has not seen end.
+const interrupted = "was interrupted when the daemon stopped"
+
 // recorded is the content of the file.
 type recorded struct {
 	// Reached has, for each subject, the last state whose commands have all run.
@@ -60,7 +63,7 @@ func openRecord(path string, log *slog.Logger) *record {
 	}
 	for i, run := range r.content.Runs {
 		if run.Running {
-			run.Running, run.Retry, run.Result = false, false, "was interrupted when the daemon stopped"
+			run.Running, run.Retry, run.Result = false, false, interrupted
 			r.content.Runs[i] = run
 		}
 	}
@@ -90,15 +93,15 @@ func (r *record) reached(now Present) {
 	}
 }
 
-// ran notes a run, in place of the last one of the same command.
+// ran notes a run, in place of the last one of the same command. The end of an outdated run replaces no later run.
 func (r *record) ran(h api.Hook) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	same := func(o api.Hook) bool { return o.Kind == h.Kind && o.Name == h.Name && o.Hook == h.Hook }
-	if i := slices.IndexFunc(r.content.Runs, same); i >= 0 {
-		r.content.Runs[i] = h
-	} else {
+	if i := slices.IndexFunc(r.content.Runs, same); i < 0 {
 		r.content.Runs = append(r.content.Runs, h)
+	} else if !h.Outdated || r.content.Runs[i].At.Equal(h.At) {
+		r.content.Runs[i] = h
 	}
 	r.writer.Start(r.write)
 }
@@ -157,14 +160,14 @@ func (r *record) write() error {
 	return err
 }
 
-// run runs a command, and records its start and its result under entry.
-func (r *record) run(ctx context.Context, runner Runner, entry api.Hook, c script.Command) (script.Result, time.Duration) {
+// run runs a command, and records its start and its result under entry. outdated, which may be nil, returns api.Hook.Outdated.
+func (r *record) run(ctx context.Context, runner Runner, entry api.Hook, c script.Command, outdated func() bool) (script.Result, time.Duration) {
 	begun := time.Now()
 	entry.At, entry.Running = begun.Round(0), true
 	r.ran(entry)
 	result := runner.Run(ctx, c)
 	took := time.Since(begun)
-	entry.Running, entry.Retry, entry.Took = false, false, took.Seconds()
+	entry.Running, entry.Retry, entry.Took, entry.Outdated = false, false, took.Seconds(), outdated != nil && outdated()
 	entry.Exited, entry.Status, entry.Result, entry.Output = result.Exited, result.Status, result.Text, lastLine(result.Output)
 	r.ran(entry)
 	return result, took

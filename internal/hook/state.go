@@ -87,7 +87,8 @@ type Present struct {
 
 // An Ownership identifies an ownership period of a node, in one Raft term of the group. VRRP may
 // take the addresses away and return them within a term; Period counts those changes.
-type Ownership struct{ Term, Period uint64 }
+// Repeat counts how often the peer of a routed pair may have undone the commands for MASTER.
+type Ownership struct{ Term, Period, Repeat uint64 }
 
 // groups derives the state of each sync group from its instances: MASTER if all are MASTER, FAULT
 // if any is FAULT.
@@ -110,7 +111,7 @@ func groups(instances []Present, all []*config.SyncGroup) []Present {
 		for _, in := range members[g.Name] {
 			states = append(states, in.State)
 			p.Ownership.Term, p.Ownership.Period = max(p.Ownership.Term, in.Ownership.Term), p.Ownership.Period+in.Ownership.Period
-			p.OwnedBy = in.OwnedBy
+			p.OwnedBy, p.Ownership.Repeat = in.OwnedBy, p.Ownership.Repeat+in.Ownership.Repeat
 			p.Addresses = append(p.Addresses, in.Addresses...)
 			if p.Reason == "" || in.State == Fault {
 				p.Reason = in.Reason

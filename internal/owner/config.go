@@ -146,6 +146,8 @@ type Config struct {
 	// Silent is true if the guard silences the addresses as soon as the gate is shut. A handover
 	// then need not wait for their deletion, and a short lapse of the lease does not delete them.
 	Silent bool
+	// Routed, which may be nil, reports whether the cluster is a pair under tiebreak routed.
+	Routed func() bool
 	// Addresses resolves the group's addresses on this node.
 	Addresses func(*state.State) Resolved
 	// Links returns this node's interfaces. It is nil on a node that never has addresses.

@@ -21,6 +21,8 @@ type period struct {
 	term uint64
 	// last is the latest instant at which the node is known to have owned the group.
 	last time.Duration
+	// stoodIn marks an ended period of this node as a stand-in. The leader of the same term may have outlasted it.
+	stoodIn bool
 }
 
 // periods is the loop's record of who owned the group and when.
@@ -37,7 +39,7 @@ type periods struct {
 
 // later returns the newer of t and o.
 func (t period) later(o period) period {
-	heardAgain := o.id == t.id && o.last > t.last
+	heardAgain := (o.id == t.id || t.stoodIn) && o.last > t.last
 	knowsMoreOfTerm := o.term == t.term && (t.id == "" || heardAgain)
 	if o.term > t.term || knowsMoreOfTerm {
 		return o

@@ -50,20 +50,20 @@ func TestHistoryEntryExplainsAMove(t *testing.T) {
 		least  time.Duration
 	}{
 		{"the owner died", with(members(moved(8, "", "lb2")), func(in *takeover) {
-			in.before, in.heard = period{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms)
+			in.before, in.heard = period{id: "id2", term: 8, last: up - 335*ms}, heard("id2", 8, 330*ms)
 		}), "lb2", "election: lb2 was silent for 330ms", 335 * ms, 65 * ms},
 		{"the owner died and could not be known to be silent at the end of its lease", with(members(moved(8, "", "lb2")), func(in *takeover) {
-			in.before, in.heard, in.lease = period{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms), -1
+			in.before, in.heard, in.lease = period{id: "id2", term: 8, last: up - 335*ms}, heard("id2", 8, 330*ms), -1
 		}), "lb2", "election: lb2 was silent for 330ms", 335 * ms, 0},
 		{"the owner died before it could be written down", with(members(moved(7, "", "lb3")), func(in *takeover) {
-			in.before, in.heard = period{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms)
+			in.before, in.heard = period{id: "id2", term: 8, last: up - 335*ms}, heard("id2", 8, 330*ms)
 		}), "lb2", "election: lb2 was silent for 330ms", 335 * ms, 65 * ms},
 		{"handed over", with(members(moved(8, "", "lb2")), func(in *takeover) {
-			in.before, in.heard = period{"id2", 8, up - 4*ms}, heard("id2", 8, 4*ms)
+			in.before, in.heard = period{id: "id2", term: 8, last: up - 4*ms}, heard("id2", 8, 4*ms)
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "lb2 is drained"}, up-3*ms
 		}), "lb2", "lb2 is drained", 3 * ms, 3 * ms},
 		{"handed over long after the owner had released", with(members(moved(8, "", "lb2"), moved(8, "lb2", "")), func(in *takeover) {
-			in.before, in.heard = period{"id2", 8, up - 11*time.Second}, heard("id2", 8, 4*ms)
+			in.before, in.heard = period{id: "id2", term: 8, last: up - 11*time.Second}, heard("id2", 8, 4*ms)
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "fault of lb2"}, up-3*ms
 		}), "", "fault of lb2", 11 * time.Second, 11*time.Second - 270*ms},
 		{"a restarted node takes over after a time without an owner", with(members(moved(8, "lb2", "")), func(in *takeover) {
@@ -71,7 +71,7 @@ func TestHistoryEntryExplainsAMove(t *testing.T) {
 			last.Reason, in.now = "fault of lb2", last.At.Add(6*time.Second)
 		}), "", "election after a restart of lb1", 6 * time.Second, 0},
 		{"handed over by a leader that did not own: the gap is the owner's", with(members(moved(7, "", "lb3")), func(in *takeover) {
-			in.before, in.heard = period{"id3", 7, up - 35*time.Second}, heard("id2", 8, 4*ms)
+			in.before, in.heard = period{id: "id3", term: 7, last: up - 35*time.Second}, heard("id2", 8, 4*ms)
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "fault of lb2: eth0 is down"}, up-85*ms
 		}), "lb3", "handed over by lb2, which led without owning: fault of lb2: eth0 is down", 35 * time.Second, 35*time.Second - 270*ms},
 		{"handed over by a leader that did not own, to a node that was restarted", with(members(moved(7, "", "lb3")), func(in *takeover) {
@@ -79,55 +79,55 @@ func TestHistoryEntryExplainsAMove(t *testing.T) {
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "fault of lb2: eth0 is down"}, up-85*ms
 		}), "lb3", "handed over by lb2, which led without owning: fault of lb2: eth0 is down", 0, 0},
 		{"a leader in between that did not own died", with(members(moved(7, "", "lb3")), func(in *takeover) {
-			in.before, in.heard = period{"id3", 7, up - 35*time.Second}, heard("id2", 8, 330*ms)
+			in.before, in.heard = period{id: "id3", term: 7, last: up - 35*time.Second}, heard("id2", 8, 330*ms)
 		}), "lb3", "election: lb2, which led without owning, was silent for 330ms", 35 * time.Second, 35*time.Second - 270*ms},
 		{"regained", with(members(moved(8, "", "lb1")), func(in *takeover) {
-			in.before, in.stopped = period{"id1", 8, up - 500*ms}, "the lease has ended"
+			in.before, in.stopped = period{id: "id1", term: 8, last: up - 500*ms}, "the lease has ended"
 		}), "lb1", "lease regained: no other node took over in the meantime (the lease has ended)", 500 * ms, 500 * ms},
 		{"regained in the term that was handed over to it", with(members(moved(9, "lb2", "lb1")), func(in *takeover) {
-			in.before, in.heard, in.stopped = period{"id1", 9, up - 500*ms}, heard("id2", 8, 60*time.Second), "the lease has ended"
+			in.before, in.heard, in.stopped = period{id: "id1", term: 9, last: up - 500*ms}, heard("id2", 8, 60*time.Second), "the lease has ended"
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "requested with raftvip transfer"}, up-60*time.Second
 		}), "lb1", "lease regained: no other node took over in the meantime (the lease has ended)", 500 * ms, 500 * ms},
 		{"undrained in the term that was handed over to it", with(members(moved(9, "lb2", "lb1"), moved(9, "lb1", "")), func(in *takeover) {
-			in.before, in.heard, in.stopped = period{"id1", 9, up - 3*time.Second}, heard("id2", 8, 60*time.Second), "lb1 is drained; no other node is eligible"
+			in.before, in.heard, in.stopped = period{id: "id1", term: 9, last: up - 3*time.Second}, heard("id2", 8, 60*time.Second), "lb1 is drained; no other node is eligible"
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "requested with raftvip transfer"}, up-60*time.Second
 		}), "", "owns again: the group had no owner since this node stopped owning it (lb1 is drained; no other node is eligible)",
 			3 * time.Second, 3 * time.Second},
 		{"the release's entry was committed during the hand-over", with(members(moved(8, "", "lb2"), moved(8, "lb2", "")), func(in *takeover) {
-			in.before, in.heard = period{"id2", 8, up - 16*time.Second}, heard("id2", 8, ms)
+			in.before, in.heard = period{id: "id2", term: 8, last: up - 16*time.Second}, heard("id2", 8, ms)
 			in.release = group.Release{Term: 8, From: "id2", To: "id1", Reason: "fault of lb2: x; the failure had lasted up to 16s"}
 			in.releasedAt = up - 6*ms
 		}), "", "fault of lb2: x; the failure had lasted up to 16s", 6 * ms, 6 * ms},
 		{"had owned, and another led in between: that is no regaining", with(members(moved(7, "", "lb1")), func(in *takeover) {
-			in.before, in.heard, in.stopped = period{"id1", 7, up - 5*time.Second}, heard("id2", 8, 330*ms), "x"
+			in.before, in.heard, in.stopped = period{id: "id1", term: 7, last: up - 5*time.Second}, heard("id2", 8, 330*ms), "x"
 		}), "lb1", "election: lb2, which led without owning, was silent for 330ms", 5 * time.Second, 5 * time.Second},
 		{"had owned, and another owned in between without being able to write it down", with(members(moved(7, "", "lb1")), func(in *takeover) {
-			in.before, in.heard = period{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms)
+			in.before, in.heard = period{id: "id2", term: 8, last: up - 335*ms}, heard("id2", 8, 330*ms)
 		}), "lb2", "election: lb2 was silent for 330ms", 335 * ms, 65 * ms},
 		{"the history knows a later owner than this node has heard", with(members(moved(8, "", "lb3")), func(in *takeover) {
-			in.before = period{"id1", 7, up - 5*time.Second}
+			in.before = period{id: "id1", term: 7, last: up - 5*time.Second}
 		}), "lb3", "election after a restart of lb1", 0, 0},
 		{"nobody owned: the owner had given up in its term", with(members(moved(8, "", "lb2"), moved(8, "lb2", "")), func(in *takeover) {
-			in.before, in.heard = period{"id2", 8, up - 60*time.Second}, heard("id2", 8, 330*ms)
+			in.before, in.heard = period{id: "id2", term: 8, last: up - 60*time.Second}, heard("id2", 8, 330*ms)
 		}), "", "election: lb2 was silent for 330ms", 60 * time.Second, 60*time.Second - 270*ms},
 		{"first", with(members(), func(*takeover) {}), "", "first owner of the cluster", 0, 0},
 		{"first of another group", with(members(), func(in *takeover) { in.group = "a" }), "", "first owner of the group", 0, 0},
 		{"restarted", with(members(moved(8, "", "lb2")), func(*takeover) {}), "lb2", "election after a restart of lb1", 0, 0},
 		{"restarted, and was owner", with(members(moved(8, "", "lb1")), func(*takeover) {}), "lb1", "election after a restart of lb1", 0, 0},
 		{"after a loss of the quorum, in which this node owned to the end", with(members(moved(8, "", "lb1")), func(in *takeover) {
-			in.before, in.stopped = period{"id1", 8, up - 35*time.Second}, "the lease has ended"
+			in.before, in.stopped = period{id: "id1", term: 8, last: up - 35*time.Second}, "the lease has ended"
 			in.loss = QuorumLoss{Since: up - 35*time.Second, Until: up - 20*ms, Missing: []string{"lb2", "lb3"}}
 		}), "lb1", "quorum is back after 35s: lb2 and lb3 had been unreachable", 35 * time.Second, 35 * time.Second},
 		{"after a loss of the quorum, by the other survivor: it does not blame the owner", with(members(moved(8, "", "lb2")), func(in *takeover) {
-			in.before, in.heard = period{"id2", 8, up - 35*time.Second}, heard("id2", 8, 35*time.Second)
+			in.before, in.heard = period{id: "id2", term: 8, last: up - 35*time.Second}, heard("id2", 8, 35*time.Second)
 			in.loss = QuorumLoss{Since: up - 35*time.Second, Until: up - 20*ms, Missing: []string{"lb3"}}
 		}), "lb2", "quorum is back after 35s: lb3 had been unreachable", 35 * time.Second, 35*time.Second - 270*ms},
 		{"a loss of long ago says nothing", with(members(moved(8, "", "lb2")), func(in *takeover) {
-			in.before, in.heard = period{"id2", 8, up - 335*ms}, heard("id2", 8, 330*ms)
+			in.before, in.heard = period{id: "id2", term: 8, last: up - 335*ms}, heard("id2", 8, 330*ms)
 			in.loss = QuorumLoss{Since: up - 90*time.Second, Until: up - 80*time.Second, Missing: []string{"lb3"}}
 		}), "lb2", "election: lb2 was silent for 330ms", 335 * ms, 65 * ms},
 		{"a member that was removed has a name yet", with(members(moved(7, "", "old9")), func(in *takeover) {
-			in.before, in.heard = period{"id9", 8, up - 335*ms}, heard("id9", 8, 330*ms)
+			in.before, in.heard = period{id: "id9", term: 8, last: up - 335*ms}, heard("id9", 8, 330*ms)
 		}), "old9", "election: old9 was silent for 330ms", 335 * ms, 65 * ms},
 	} {
 		got := tt.in.summarize()
@@ -140,7 +140,7 @@ func TestHistoryEntryExplainsAMove(t *testing.T) {
 func TestStandInAfterItsOwnPauseStatesOnlyAnUpperBound(t *testing.T) {
 	got := takeover{
 		state: members(moved(9, "", "lb1")), group: "default", self: "id1", term: 9, took: time.Minute, arrived: time.Minute,
-		before: period{"id1", 9, 54 * time.Second}, standIn: true,
+		before: period{id: "id1", term: 9, last: 54 * time.Second}, standIn: true,
 	}.summarize()
 	if got.least != 0 || got.gap != 6*time.Second {
 		t.Errorf("got %+v, want a gap of up to 6s", got)
@@ -151,7 +151,7 @@ func TestStandInAfterItsOwnPauseStatesOnlyAnUpperBound(t *testing.T) {
 func TestHistoryEntryExplainsAQuorumLoss(t *testing.T) {
 	got := takeover{
 		state: members(moved(7, "", "lb3")), group: "default", self: "id1", term: 9, took: time.Minute, arrived: time.Minute,
-		before: period{"id3", 7, 20 * time.Second}, loss: QuorumLoss{Since: 20 * time.Second, Until: 59 * time.Second, Missing: []string{"lb3", "lb2"}},
+		before: period{id: "id3", term: 7, last: 20 * time.Second}, loss: QuorumLoss{Since: 20 * time.Second, Until: 59 * time.Second, Missing: []string{"lb3", "lb2"}},
 		release: group.Release{Term: 8, From: "id2", To: "id1", Reason: "lb2 is a witness"}, releasedAt: time.Minute - ms,
 	}.summarize()
 	want := "quorum is back after 39s: lb3 and lb2 had been unreachable; handed over by lb2, which led without owning: lb2 is a witness"
@@ -200,11 +200,11 @@ func TestPreviousOwnerIsFoundAmongPastLeaders(t *testing.T) {
 		known period
 		want  period
 	}{
-		{"both owned", members(moved(7, "", "lb3"), moved(8, "lb3", "lb2")), period{}, period{"id2", 8, 9 * time.Second}},
-		{"the one before owned", members(moved(7, "", "lb3")), period{}, period{"id3", 7, 5 * time.Second}},
-		{"known from before", members(), period{"id1", 6, time.Second}, period{"id1", 6, time.Second}},
-		{"heard again", members(moved(8, "", "lb2")), period{"id2", 8, 3 * time.Second}, period{"id2", 8, 9 * time.Second}},
-		{"own and newer", members(moved(8, "", "lb2"), moved(9, "lb2", "lb1")), period{"id1", 9, 4 * time.Second}, period{"id1", 9, 4 * time.Second}},
+		{"both owned", members(moved(7, "", "lb3"), moved(8, "lb3", "lb2")), period{}, period{id: "id2", term: 8, last: 9 * time.Second}},
+		{"the one before owned", members(moved(7, "", "lb3")), period{}, period{id: "id3", term: 7, last: 5 * time.Second}},
+		{"known from before", members(), period{id: "id1", term: 6, last: time.Second}, period{id: "id1", term: 6, last: time.Second}},
+		{"heard again", members(moved(8, "", "lb2")), period{id: "id2", term: 8, last: 3 * time.Second}, period{id: "id2", term: 8, last: 9 * time.Second}},
+		{"own and newer", members(moved(8, "", "lb2"), moved(9, "lb2", "lb1")), period{id: "id1", term: 9, last: 4 * time.Second}, period{id: "id1", term: 9, last: 4 * time.Second}},
 	} {
 		if got := heardOwner(tt.known, tt.s, "default", heard, nobody); got != tt.want {
 			t.Errorf("%s: got %+v, want %+v", tt.name, got, tt.want)
@@ -221,11 +221,11 @@ func TestLeaderStatesOnlyASilenceThatNobodyElseCounts(t *testing.T) {
 		relayed bool
 		want    time.Duration
 	}{
-		"the entry of its release is lost": {period{"id1", 8, time.Second}, owned, false, silent},
-		"that entry is committed":          {period{"id1", 8, time.Second}, released, false, 0},
-		"it owned in an earlier term":      {period{"id1", 7, time.Second}, owned, false, 0},
-		"another node owned":               {period{"id2", 8, time.Second}, owned, false, 0},
-		"it hands over through a witness":  {period{"id1", 8, time.Second}, owned, true, 0},
+		"the entry of its release is lost": {period{id: "id1", term: 8, last: time.Second}, owned, false, silent},
+		"that entry is committed":          {period{id: "id1", term: 8, last: time.Second}, released, false, 0},
+		"it owned in an earlier term":      {period{id: "id1", term: 7, last: time.Second}, owned, false, 0},
+		"another node owned":               {period{id: "id2", term: 8, last: time.Second}, owned, false, 0},
+		"it hands over through a witness":  {period{id: "id1", term: 8, last: time.Second}, owned, true, 0},
 	} {
 		it := iteration{cluster: tt.history}
 		it.now, it.standing.Term, it.decision.Relayed = time.Second+silent, 8, tt.relayed

@@ -20,6 +20,7 @@ type lapse struct {
 	term         uint64        // the term in which the node last owned
 	since, until time.Duration // the start of the silence and the end of the grace period
 	pinned       bool          // leadership.pinned of that term
+	rival        bool          // the node has stood in for a routed peer, which may have owned in the same term
 }
 
 func (l lapse) active() bool { return l.until != 0 }
@@ -29,7 +30,8 @@ func (l lapse) active() bool { return l.until != 0 }
 // if no term lies between its own and this node's.
 func (l lapse) superseded(s *state.State, heard [2]group.HeardLeader) bool {
 	return slices.ContainsFunc(heard[:], func(h group.HeardLeader) bool {
-		return h.Term > l.term+1 || h.Term == l.term+1 && !s.Nodes[h.NodeID].Witness
+		hasYielded := l.rival && h.At > l.since
+		return hasYielded || h.Term > l.term+1 || h.Term == l.term+1 && !s.Nodes[h.NodeID].Witness
 	})
 }
 
@@ -69,8 +71,9 @@ func (o *Owner) beginLapse(why string) {
 	}
 	o.state = standby
 	o.periods.stopReason = why
-	o.periods.latest.last = since
+	o.periods.latest.last, o.periods.latest.stoodIn = since, o.standIn.active
 	o.lapse = lapse{term: o.periods.term, since: since, until: since, pinned: o.leader.pinned}
+	o.lapse.rival = o.standIn.active && o.cfg.Routed != nil && o.cfg.Routed()
 	if o.cfg.Silent {
 		o.lapse.until += lapseGrace
 	}

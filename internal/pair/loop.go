@@ -150,12 +150,16 @@ func (l *loop) decide(in inputs, status Status, seen survey) time.Duration {
 	f.returnable = l.prepareReturn(returning, in, seen)
 	if next, reason := advance(f); next != f.own {
 		if f.own.Stance == Holder {
-			l.vote.Set(Grant{Voter: l.record.Voter(), LAN: l.vote.Grant().LAN})
+			resting := l.withoutVote()
+			resting.LAN = l.vote.Grant().LAN
+			l.vote.Set(resting)
 		}
 		// The cell or the peer's record keeps the peer from this round's vote, whatever this disk says.
 		entitled := f.own.Stance == Shared && next == Position{f.own.Round, Holder}
 		if entitled && in.tried && !in.removed {
-			l.vote.Set(Grant{Voter: l.record.Voter(), LAN: l.record.Tiebreak.Mode.StandsIn(), Saving: true})
+			saving := l.withoutVote()
+			saving.Saving = true
+			l.vote.Set(saving)
 		}
 		if l.save(Record{Pair: l.record.Pair, Position: next}) {
 			l.cfg.Log.Info("the third vote has moved", "stance", next.Stance, "round", next.Round, "reason", reason)
@@ -203,10 +207,15 @@ func (l *loop) grant(in inputs) {
 	outdated := in.peer.Series == r.Series && in.peer.Round > r.Round
 	current := in.tried && !outdated
 	holds := r.Stance == Holder && !l.rest.running && current
-	l.vote.Set(Grant{
-		Voter: r.Voter(), LAN: r.Tiebreak.Mode.StandsIn() && !sole,
-		Held: holds && l.saving.synced, Unsaved: holds && !l.saving.synced,
-	})
+	g := l.withoutVote()
+	g.LAN, g.Held, g.Unsaved = g.LAN && !sole, holds && l.saving.synced, holds && !l.saving.synced
+	l.vote.Set(g)
+}
+
+// withoutVote returns the part of a Grant that follows from the pair alone.
+func (l *loop) withoutVote() Grant {
+	mode := l.record.Tiebreak.Mode
+	return Grant{Voter: l.record.Voter(), LAN: mode.StandsIn(), LeaderDecides: mode == state.TiebreakRouted}
 }
 
 func (l *loop) status(s *state.State, in inputs, seen survey) Status {

@@ -73,6 +73,8 @@ type Grant struct {
 	Unsaved, Saving bool
 	// LAN means that the third voter supports no lease, and that the LAN may give one.
 	LAN bool
+	// LeaderDecides means that a leader passes no group to a stand-in while its own lease from the LAN runs.
+	LeaderDecides bool
 }
 
 // Backs reports whether the third voter supports this node's leases.

@@ -119,6 +119,11 @@ func (n Node) failsMoreThan(other Node) bool {
 	return n.Degraded && (!other.Degraded || n.Penalty > other.Penalty)
 }
 
+// ServesWorseThan reports whether n would hand over to the other node for a failure, and not only for its priority.
+func (n Node) ServesWorseThan(other Node) bool {
+	return n.shortOf(other).order() > 0 || n.failsMoreThan(other)
+}
+
 // name returns what people call the node.
 func (n Node) name() string {
 	if n.Name != "" {

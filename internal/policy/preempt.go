@@ -106,8 +106,7 @@ func holdOn(n, leader Node, owning bool, betterFor time.Duration) hold {
 		h.left += n.PreemptDelay
 		reason = "(preempt_delay " + inSeconds(n.PreemptDelay) + ")"
 	}
-	// Each round of such a loop is two moves, so its pause is twice as long.
-	if pause := doubled(2*firstLoopPause, n.GaveUp-2); pause > 0 {
+	if pause := n.loopPause(); pause > 0 {
 		h.left += pause
 		h.loop = fmt.Sprintf("%s failed as the owner %d times in a row; its next takeover waits %s", n.name(), n.GaveUp, inSeconds(pause))
 	}
@@ -135,3 +134,10 @@ func AwaitingHooks(nodes []Node, owner string) []Node {
 		return n.Priority <= nodes[at].Priority || !holdOn(n, nodes[at], true, 0).byHook
 	})
 }
+
+// loopPause is the further wait of a node that keeps failing as the owner. Each round of such a loop is two moves,
+// so its pause is twice as long.
+func (n Node) loopPause() time.Duration { return doubled(2*firstLoopPause, n.GaveUp-2) }
+
+// PausesPreemption reports whether the node would wait longer than keepalived before it preempts.
+func (n Node) PausesPreemption() bool { return n.loopPause() > 0 }

@@ -30,13 +30,16 @@ func (srv *Server) addStatus(ctx context.Context, r *doctor.Report) {
 	}
 	for _, g := range st.Groups {
 		f := doctor.Finding{Check: doctor.CheckOwner, Node: r.Node, Result: doctor.OK, Seen: g.Owner + " owns the addresses"}
+		if len(g.Addressless) > 0 {
+			f.Seen = g.Owner + " is the master"
+		}
 		if len(st.Groups) > 1 {
 			f.Seen += " of group " + g.Name
 		}
 		if g.Owner == "" {
 			f.Seen = "there is no virtual address"
 		}
-		if g.Owner != "" || len(g.Addresses) == 0 {
+		if g.Owner != "" || !g.NeedsOwner() {
 			r.Add(f)
 		}
 	}
@@ -111,6 +114,8 @@ func explainHeartbeat(s *state.State, reports []cluster.SeenReport) api.Heartbea
 			h.Mode = api.HeartbeatFixed
 		}
 		switch {
+		case r.MinHeartbeat > max(need, a.Floor) && s.Pair.Tiebreak.Mode == state.TiebreakRouted:
+			h.Why, h.FallsAfter = "tiebreak routed waits as long as keepalived", time.Time{}
 		case r.MinHeartbeat > max(need, a.Floor):
 			h.Why, h.FallsAfter = "the guard of "+node.Name+" needs it", time.Time{}
 		case a.Floor > need, a.Floor == need && a.Falls.After(h.FallsAfter):

@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/owner"
+	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -194,6 +195,21 @@ func (srv *Server) awaitSuccessor(ctx context.Context, leaving state.NodeRecord,
 	}
 }
 
+// newMasters names the owners of the groups that have no address, because no client shows those. It continues a sentence.
+func (srv *Server) newMasters(ctx context.Context, groups []GroupView) (text string) {
+	ctx, cancel := context.WithTimeout(ctx, successorWithin)
+	defer cancel()
+	for _, t := range groups {
+		names := placement.Addressless(t.State().Instances)
+		for len(names) > 0 && srv.ownerID(t) == "" && wait.Sleep(ctx, successorPoll) == nil {
+		}
+		if id := srv.ownerID(t); len(names) > 0 && id != "" {
+			text += fmt.Sprintf("; %s is the master of %s", owner.NameOf(t.State(), id), owner.ListOf(names))
+		}
+	}
+	return text
+}
+
 // awaitVacated waits until a drained node owns nothing, and returns the message for the operator.
 func (srv *Server) awaitVacated(ctx context.Context, n state.NodeRecord, groups []GroupView, where string) (api.Done, error) {
 	ctx, cancel := context.WithTimeout(ctx, ownsWithin)
@@ -207,7 +223,7 @@ func (srv *Server) awaitVacated(ctx context.Context, n state.NodeRecord, groups 
 			}
 		}
 		if len(owned) == 0 {
-			return api.Done{Message: n.Name + " is drained and owns nothing" + where}, nil
+			return api.Done{Message: n.Name + " is drained and owns nothing" + where + srv.newMasters(ctx, groups)}, nil
 		}
 		select {
 		case <-changed:

@@ -231,7 +231,7 @@ func inParallel[In, Out any](items []In, f func(In) Out) []Out {
 func problemsFirst(groups []api.Group) {
 	rank := func(g api.Group) int {
 		switch {
-		case g.Owner == "" && !g.Unknown && len(g.Addresses) > 0:
+		case g.Owner == "" && !g.Unknown && g.NeedsOwner():
 			return 0
 		case g.Unknown:
 			return 1

@@ -107,7 +107,7 @@ func (srv *Server) askToRemove(ctx context.Context, in api.NodeRequest) (api.Don
 			return api.Done{}, state.Refuse(state.CodeNoLeader, fmt.Sprintf("only if %s is off for good, run: raftvip node remove %[1]s --force", peer.Name),
 				"%s does not respond, and this node cannot tell whether it is off or only cut off", peer.Name)
 		case in.Force:
-			api.Progress(ctx, "listening for %s on the LAN", peer.Name)
+			api.Progress(ctx, "listening for %s", peer.Name)
 			done, err := srv.Tiebreaker.Dismiss(ctx, peer.Name)
 			if err != nil {
 				return api.Done{}, err

@@ -48,16 +48,20 @@ func lastEligible(nodes []policy.Node, id, owner string) (others string, last bo
 	return strings.Join(why, "; "), counts
 }
 
-// refuseSilence refuses a change that would remove the last eligible node, unless there are no
-// addresses or force is set.
+// refuseSilence refuses a change that would remove the last eligible node, unless no owner is needed
+// or force is set.
 func refuseSilence(s *state.State, nodes []policy.Node, owner, id, what, where string, force bool) error {
-	if force || countAddresses(s.Instances) == 0 {
+	if force || !placement.HasWork(s.Instances) {
 		return nil
 	}
 	if others, last := lastEligible(nodes, id, owner); last {
 		hint := silenceHint
 		if i := slices.IndexFunc(nodes, func(n policy.Node) bool { return n.Drained && n.ID != id }); i >= 0 {
 			hint = "first run: raftvip undrain " + nodes[i].Name + "; or repeat with --force"
+		}
+		if countAddresses(s.Instances) == 0 {
+			return state.Refuse(state.CodeSilences, hint, "%s would leave %s without a master: no other node can take over (%s)",
+				what, strings.Join(placement.Addressless(s.Instances), ", "), others)
 		}
 		if !slices.ContainsFunc(s.Instances, lacksVRRP) {
 			return state.Refuse(state.CodeSilences, hint,

@@ -24,7 +24,7 @@ func TestChangeThatLeavesNoEligibleNodeIsRefused(t *testing.T) {
 	unready := with(fit("lb1"), func(n *policy.Node) { n.Ready = false })
 	one := &state.State{Instances: []state.Instance{{Name: "a", Addresses: virtual("10.0.0.1/24")}}}
 	hybrid := &state.State{Instances: []state.Instance{{Name: "b", VRRP: "hybrid", Addresses: virtual("10.0.0.2/24")}}}
-	none := &state.State{Instances: []state.Instance{{Name: "a"}}}
+	none, addressless := &state.State{Instances: []state.Instance{{Name: "default"}}}, &state.State{Instances: []state.Instance{{Name: "a"}}}
 	for _, tt := range []struct {
 		name   string
 		s      *state.State
@@ -42,7 +42,8 @@ func TestChangeThatLeavesNoEligibleNodeIsRefused(t *testing.T) {
 		{"the only node", one, []policy.Node{fit("lb1")}, "lb1", "lb1", false, "it is the only node"},
 		{"the only node beside VRRP", hybrid, []policy.Node{fit("lb1")}, "lb1", "lb1", false, "a VRRP peer takes over if one runs"},
 		{"asked for", one, []policy.Node{fit("lb1")}, "lb1", "lb1", true, ""},
-		{"no address", none, []policy.Node{fit("lb1")}, "lb1", "lb1", false, ""},
+		{"no address yet", none, []policy.Node{fit("lb1")}, "lb1", "lb1", false, ""},
+		{"an instance without an address", addressless, []policy.Node{fit("lb1")}, "lb1", "lb1", false, "would leave a without a master"},
 		{"one that may not own anyway", one, []policy.Node{fit("lb1"), failing}, "lb2", "lb1", false, ""},
 		{"nobody may own before", one, []policy.Node{drained, witness}, "lb2", "", false, ""},
 		{"the last one, which does not own yet", one, []policy.Node{fit("lb1"), drained}, "lb1", "", false, "no other node can own them"},

@@ -164,6 +164,7 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[stri
 	if left := standing.LeaseUntil - boottime.Now(); left > 0 {
 		g.LeaseRemaining = left.Seconds()
 	}
+	g.Addressless = placement.Addressless(s.Instances)
 	g.Voters = len(voterIDs(srv.Node.SuffragesIn(t.ID)))
 	type listed struct {
 		instance, dev string
@@ -209,7 +210,7 @@ func (srv *Server) groupNodes(t GroupView, ownPriority int, owner string, report
 	var out []api.GroupNode
 	for _, n := range srv.reporting(t, reports) {
 		v := api.GroupNode{Name: n.Name, Priority: n.Priority, Owner: owner != "" && n.Name == owner, Fault: len(n.Faults) > 0 && !n.Drained && !n.Witness}
-		v.Missing = n.Coverage.Missing
+		v.Missing, v.HasMasterHook = n.Coverage.Missing, n.HasMasterHook
 		if n.Self {
 			v.Priority = ownPriority
 		}

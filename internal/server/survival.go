@@ -59,7 +59,7 @@ func (srv *Server) tolerates(st api.Status, silent []string) *int {
 		var shown []api.GroupNode
 		name := srv.Node.GroupName(id)
 		if i := slices.IndexFunc(st.Groups, func(g api.Group) bool { return g.Name == name }); i >= 0 {
-			r.serves, shown = len(st.Groups[i].Addresses) > 0, st.Groups[i].Nodes
+			r.serves, shown = st.Groups[i].NeedsOwner(), st.Groups[i].Nodes
 		}
 		for _, node := range voterIDs(srv.Node.SuffragesIn(id)) {
 			if r.voters++; able[node] != "" {

@@ -47,7 +47,7 @@ type Lease struct {
 	// Epoch is the Raft term of the ownership, or 0 if this node is not the owner. Until is the end of the lease.
 	Epoch uint64
 	Until time.Duration
-	// Apart means that the peer is missing under tiebreak cloud.
+	// Apart means that the peer is missing, and may be asking for the addresses too.
 	Apart bool
 }
 

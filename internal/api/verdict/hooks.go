@@ -31,6 +31,7 @@ func masterHooks(j *judge) {
 				if p.Groups = owned; h.Phase == api.HookRetrying {
 					p.Fix = `raftvip retries it; correct what "journalctl -u raftvip" shows on ` + n.Name
 				}
+			case j.Tiebreak.IsRouted(): // see unfinishedHooks
 			case h.Phase == api.HookWaiting:
 				j.Add(pending, n.Name, "%s waits on the owner %s until earlier hooks have ended, there or on the previous owner", name, n.Name).Groups = owned
 			case h.Phase == api.HookRunning:
@@ -73,7 +74,8 @@ func hooks(j *judge) {
 		owned := j.groups(func(g api.Group) bool { return g.State == "owner" && includes(g, h.Name) })
 		master := slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Up && v.Instance == h.Name })
 		readsFIFO := strings.HasSuffix(h.Hook, "notify_fifo_script") // it runs as long as the daemon
-		if h.Running && !readsFIFO && j.now.Sub(h.At) >= longHook {
+		asksProvider := j.Tiebreak.IsRouted() && h.State == "MASTER"
+		if mayLast := readsFIFO || asksProvider; h.Running && !mayLast && j.now.Sub(h.At) >= longHook {
 			j.Add(hookRunsLong, j.Node.Name, "%s has been running on %s since %s", name, j.Node.Name, display.UTC(h.At))
 		}
 		switch {

@@ -70,7 +70,7 @@ func (j *judge) needsDaemonOf(node string) bool {
 	lacksVotes := slices.ContainsFunc([]*Kind{lastMajority, oneVoter, twoVoters, noReserve, tiebreakUnready}, func(k *Kind) bool { return k.In(j.List) })
 	lacksSuccessor := func(g api.Group) bool {
 		succeeds := func(n api.GroupNode) bool { return n.Name != node && n.Eligible && j.unfit(g, n) == "" }
-		return g.Owner == node && len(g.Addresses) > 0 && !slices.ContainsFunc(g.Nodes, succeeds)
+		return g.Owner == node && g.NeedsOwner() && !slices.ContainsFunc(g.Nodes, succeeds)
 	}
 	return lacksVotes || j.Cluster.Voters > 1 && slices.ContainsFunc(j.Groups, lacksSuccessor)
 }

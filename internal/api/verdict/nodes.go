@@ -68,7 +68,7 @@ func members(j *judge) {
 			}
 		}
 		if n.Dropping && n.Alive {
-			j.Add(standbyDrops, n.Name, "%s: its guard keeps dropping packets of a virtual address that it does not own", n.Name)
+			j.judgeDrops(n)
 		}
 		if len(n.Drift) > 0 {
 			p := j.Add(configDrift, n.Name, "%s: its file differs from the cluster (differences: %d)", n.Name, len(n.Drift))
@@ -107,3 +107,17 @@ func (j *judge) settings(node, guard, configError string) {
 }
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
+
+// judgeDrops reports a standby that gets the clients' packets. Under tiebreak routed, that is usual in the first minute of the owner's hook.
+func (j *judge) judgeDrops(n api.Node) {
+	isYoung := func(h api.MasterHook) bool { return h.Phase != api.HookEndless }
+	stillMoves := func(o api.Node) bool { return o.Owner && slices.ContainsFunc(o.MasterHooks, isYoung) }
+	if j.Tiebreak.IsRouted() && slices.ContainsFunc(j.Nodes, stillMoves) {
+		return
+	}
+	p := j.Add(standbyDrops, n.Name, "%s: its guard keeps dropping packets of a virtual address that it does not own", n.Name)
+	if j.Tiebreak.IsRouted() {
+		p.Fix = "the network delivers to " + n.Name + ", or did so until lately; if this lasts, " +
+			`check the provider, and run the owner's hook again (docs/hooks.md, "Run a hook again")`
+	}
+}

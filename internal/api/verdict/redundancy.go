@@ -115,7 +115,8 @@ func (j *judge) judgeOnlyVoter() {
 // standbys finds groups that no other node could serve.
 func standbys(j *judge) {
 	for _, g := range j.Groups {
-		if g.Owner == "" || j.peerAway() || !slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return j.otherMaster(a.Instance) == "" }) {
+		servesSome := len(j.withoutOtherMaster(g)) > 0 || slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return j.otherMaster(a.Instance) == "" })
+		if g.Owner == "" || j.peerAway() || !servesSome {
 			continue
 		}
 		var unfit []string

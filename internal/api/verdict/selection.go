@@ -32,7 +32,7 @@ func selectors(j *judge) {
 func (j *judge) selectorsIn(g api.Group, node string) (terms []check.Term) {
 	for _, in := range j.member(node).Checks {
 		for _, t := range in.Terms {
-			if t.SelectsOwner && len(g.Addresses) > 0 && includes(g, in.Name) && j.otherMaster(in.Name) == "" {
+			if t.SelectsOwner && g.NeedsOwner() && includes(g, in.Name) && j.otherMaster(in.Name) == "" {
 				terms = append(terms, t)
 			}
 		}

@@ -3,6 +3,7 @@ package verdict
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
@@ -26,8 +27,11 @@ func ownership(j *judge) {
 	for i, g := range groups {
 		unserved := slices.DeleteFunc(slices.Clone(g.Addresses), func(a api.Address) bool { return j.otherMaster(a.Instance) != "" })
 		why, group := j.withMissingRole(g, j.unlessFenced(g.Why)), names[i]
+		if masterless := j.withoutOtherMaster(g); len(masterless) > 0 {
+			j.judgeMasterless(g, strings.Join(masterless, ", "), why).Groups = group
+		}
 		switch {
-		case len(g.Addresses) == 0 && !leaderless:
+		case len(g.Addresses) == 0 && (!leaderless || len(g.Addressless) > 0):
 		case len(g.Addresses) == 0:
 			j.Add(noCluster, j.Node.Name, "%s", why).Groups = group
 		case len(unserved) == 0:
@@ -49,6 +53,24 @@ func ownership(j *judge) {
 	}
 }
 
+// withoutOtherMaster returns a group's instances without addresses that no other VRRP router has.
+func (j *judge) withoutOtherMaster(g api.Group) []string {
+	return slices.DeleteFunc(slices.Clone(g.Addressless), func(instance string) bool { return j.otherMaster(instance) != "" })
+}
+
+// judgeMasterless reports instances without addresses whose group has no known owner.
+func (j *judge) judgeMasterless(g api.Group, instances, why string) *api.Problem {
+	switch {
+	case g.Unknown && j.noneEligible(g):
+		return j.Add(noneEligible, "", "no node is the master of %s: no node is eligible", instances)
+	case g.Unknown:
+		return j.Add(ownerUnknown, "", "this node knows no master of %s: %s", instances, why)
+	}
+	p := j.Add(noOwner, "", "no node is the master of %s: %s", instances, why)
+	p.Fix = j.undrainFix(g)
+	return p
+}
+
 // unowned returns the groups without a known owner, and their names. Without a leader all of them
 // have one cause, so those that are alike are merged.
 func (j *judge) unowned(leaderless bool) (groups []api.Group, names [][]string) {
@@ -57,6 +79,7 @@ func (j *judge) unowned(leaderless bool) (groups []api.Group, names [][]string) 
 		case g.Owner != "":
 		case leaderless && last >= 0 && groups[last].Unknown == g.Unknown:
 			groups[last].Addresses, names[last] = slices.Concat(groups[last].Addresses, g.Addresses), append(names[last], g.Name)
+			groups[last].Addressless = slices.Concat(groups[last].Addressless, g.Addressless)
 		default:
 			groups, names = append(groups, g), append(names, []string{g.Name})
 		}

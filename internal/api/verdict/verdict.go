@@ -3,10 +3,8 @@
 package verdict
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -124,61 +122,4 @@ func ExitCode(problems []api.Problem) int {
 		}
 	}
 	return 0
-}
-
-// serving says which machines serve the addresses.
-func (j *judge) serving() string {
-	var machines []string
-	served := make(map[string][]api.Address)
-	note := func(machine string, a api.Address) {
-		machine = cmp.Or(j.otherMaster(a.Instance), machine)
-		if served[machine] == nil {
-			machines = append(machines, machine)
-		}
-		served[machine] = append(served[machine], a)
-	}
-	for _, g := range j.Groups {
-		for _, a := range g.Addresses {
-			note(g.Owner, a)
-		}
-	}
-	for _, v := range j.VRRP {
-		for _, a := range v.Addresses {
-			note(j.Node.Name, a)
-		}
-	}
-	if len(machines) == 0 {
-		return "there is no virtual address"
-	}
-	var parts []string
-	for _, m := range machines {
-		parts = append(parts, m+" serves "+named(served[m]))
-	}
-	return strings.Join(parts, "; ")
-}
-
-// otherMaster names the VRRP master of an instance if that is another router, or returns "".
-func (j *judge) otherMaster(instance string) string {
-	for _, v := range j.VRRP {
-		switch {
-		case v.Instance != instance || v.Master == nil || v.Up:
-		case v.Master.Node != "":
-			return v.Master.Node
-		default:
-			return "the VRRP router " + v.Master.Address.String()
-		}
-	}
-	return ""
-}
-
-// named names one or more addresses in a few words.
-func named(all []api.Address) string {
-	first := all[0].Prefix.Addr().String()
-	switch len(all) {
-	case 1:
-		return first
-	case 2:
-		return first + " and " + all[1].Prefix.Addr().String()
-	}
-	return fmt.Sprintf("%s and %d more addresses", first, len(all)-1)
 }

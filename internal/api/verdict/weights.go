@@ -82,7 +82,7 @@ func weakChecks(j *judge) {
 				ranks = append(ranks, r)
 			}
 		}
-		if len(ranks) < 2 || len(g.Addresses) == 0 {
+		if len(ranks) < 2 || !g.NeedsOwner() {
 			continue
 		}
 		slices.SortStableFunc(ranks, func(a, b rank) int { return b.priority - a.priority })

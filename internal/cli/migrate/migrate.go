@@ -306,10 +306,26 @@ func (m *Migration) second(ctx context.Context) error {
 	case err != nil && hasStoppedOnlyServer && m.failsToServe(ctx):
 		m.step("going back to %s, because no other machine can serve its addresses", m.old.Unit)
 		return errors.Join(err, m.goBack(context.WithoutCancel(ctx), false))
+	case err != nil && swaps && m.failsToJoin(ctx):
+		m.step("going back to %s, because this node has not entered the cluster, and could not take over", m.old.Unit)
+		err = api.WithHint(err, fmt.Sprintf(`fix that; then run "raftvip node remove NODE" for this machine on %s, and "raftvip migrate" there for a new line`, hostOf(m.Peer)))
+		return errors.Join(m.restore(context.WithoutCancel(ctx)), err)
 	case err != nil:
 		return api.WithHint(err, goOn)
 	}
 	return api.WithHint(m.conclude(ctx, complete), goOn)
+}
+
+// failsToJoin reports whether the site has no standby since the swap. keepalived can be one again, because the cluster
+// speaks VRRP until this node votes. Only an invitation of migrate shows that it did so before.
+func (m *Migration) failsToJoin(ctx context.Context) bool {
+	return ctx.Err() == nil && m.invited.digest != "" && !m.votes(ctx)
+}
+
+// votes reports whether this machine's daemon answers, and knows itself as a voter.
+func (m *Migration) votes(ctx context.Context) bool {
+	var st api.Status
+	return m.Call(ctx, api.PathStatus, struct{}{}, &st) == nil && self(st).Role == "voter"
 }
 
 // failsToServe reports whether raftvip has failed to take keepalived's place. A daemon whose start was only not awaited has not.

@@ -193,12 +193,12 @@ func TestFirstMachineRollsBackAfterAFailedStep(t *testing.T) {
 
 func TestFirstMachineRollsBackUnlessRaftvipCanTakeOver(t *testing.T) {
 	for want, spoil := range map[string]func(*api.Status){
-		"here is in fault":     inFault,
-		"waiting for its disk": func(st *api.Status) { st.Phase = "waiting for its disk" },
-		"has no leader":        func(st *api.Status) { st.Cluster.Leader = "" },
-		"has no vote":          func(st *api.Status) { st.Nodes[0].Role = "nonvoter" },
-		"the file differs":     func(st *api.Status) { st.Config.Drift = []string{"the file differs"} },
-		"V has no VRRP master": func(st *api.Status) { st.VRRP[0].Master = nil },
+		"here is in fault":          inFault,
+		"waiting for its disk":      func(st *api.Status) { st.Phase = "waiting for its disk" },
+		"has no leader":             func(st *api.Status) { st.Cluster.Leader = "" },
+		"has no vote":               func(st *api.Status) { st.Nodes[0].Role = "nonvoter" },
+		"the file differs":          func(st *api.Status) { st.Config.Drift = []string{"the file differs"} },
+		"hears no VRRP master of V": func(st *api.Status) { st.VRRP[0].Master = nil },
 		"another password": func(st *api.Status) {
 			st.VRRP[0].Problems = []api.VRRPProblem{{Text: "has another password", Dropped: true}}
 		},
@@ -284,5 +284,19 @@ func TestKeepNameAcceptsADropInThatOnlyOrdersTheUnit(t *testing.T) {
 		wantError(t, h.run(Options{KeepName: true}), path)
 		h.write(path, orders)
 		testutil.Must(t, h.run(Options{KeepName: true}))
+	})
+}
+
+func TestKeepalivedReturnsIfThisNodeNeverEntersTheCluster(t *testing.T) {
+	var next Options
+	onBackup(t, "first", instance, func(t *testing.T, h *fakeHost) {
+		testutil.Must(t, h.run(Options{}))
+		next = h.invited()
+	})
+	onBackup(t, "second", instance, func(t *testing.T, h *fakeHost) {
+		h.spoil = func(st *api.Status) { st.Nodes[0].Role, st.Cluster.Leader = "nonvoter", "" }
+		wantError(t, h.run(next), "raftvip node remove")
+		wantText(t, h.talk.String(), "going back to keepalived.service, because this node has not entered the cluster")
+		h.wantKeepalived()
 	})
 }

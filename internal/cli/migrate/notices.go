@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -58,9 +59,13 @@ func (m *Migration) checkLosses(ctx context.Context) error {
 		return err
 	}
 	barred := slices.DeleteFunc(slices.Clone(m.file.Instances), func(in *config.Instance) bool { return !m.barred(in) })
-	m.tell(slices.Concat(timeoutNotices(m.file), deprecationNotices(m.file, present), pauseNotices(barred, m.Peer))...)
+	tiebreak, routed := m.tiebreakNotices(ctx)
+	if !routed {
+		m.tell(timeoutNotices(m.file)...)
+	}
+	m.tell(slices.Concat(deprecationNotices(m.file, present), pauseNotices(barred, m.Peer), masterHookNotices(m.file))...)
 	m.tell(keywordNotices(m.file, m.old.Checker != nil)...)
-	m.tell(m.tiebreakNotices(ctx)...)
+	m.tell(tiebreak...)
 	m.tell(stopHookNotices(m.file, "will run when keepalived stops", "after this command")...)
 	if slices.ContainsFunc(m.Host.Keepalived(), func(p keepalived.Process) bool { return p.VRRP && p.SNMP }) {
 		m.tell(snmpNotice)
@@ -131,30 +136,26 @@ func namesSeveralPeers(c *config.Config, present []netip.Addr) bool {
 	return slices.ContainsFunc(staged(c), func(in *config.Instance) bool { return len(otherPeers(in, present)) > 1 })
 }
 
-// lostFailover finds a pair that the tie-breaker lan cannot serve, unless the file names another.
+// lostFailover finds a pair whose file demands the tie-breaker lan, although that cannot serve it.
 func lostFailover(c *config.Config, cloud machine.Platform) (n notice, lost bool) {
-	if !reliesOnLAN(c) {
+	why := cmp.Or(whyAddressless(c), whyNoLAN(c, cloud))
+	if !reliesOnLAN(c) || c.Raft.Tiebreak == "" || why == "" {
 		return n, false
 	}
-	const useRegister = `write "tiebreak ssh://USER@HOST/DIR" ` + intoRaftBlock + ", and give them its key (docs/registers.md)"
-	n.fix = useRegister + "; " + orForce
-	if suitsDriver(c, cloud) {
-		n.fix = fmt.Sprintf(`migrate both machines with --force, and then run "raftvip set --cloud %s" (%s, and "In a cloud" in docs/migration-reference.md); or %s`,
-			cloud.Driver(), cloud.Page(), useRegister)
+	return notice{noFailover + why, fmt.Sprintf("remove the line %s on both machines; %s", c.Raft.TiebreakPos, orForce)}, true
+}
+
+// masterHookNotices warns that a migration is two failovers. A hook may promote a database that nothing demotes in time.
+func masterHookNotices(c *config.Config) []notice {
+	i := slices.IndexFunc(c.Instances, c.HasMasterHook)
+	if i < 0 {
+		return nil
 	}
-	if cloud != "" {
-		n.loss = fmt.Sprintf(noFailover+"the %s network ignores ARP", cloud)
-		return n, true
-	}
-	byName := c.InstancesByName()
-	for _, g := range placement.GroupsOf(c) {
-		if !slices.ContainsFunc(g.Instances, func(name string) bool { return len(byName[name].Addresses) > 0 }) {
-			in := byName[g.Instances[0]]
-			n.loss = fmt.Sprintf("%s: "+noFailover+"vrrp_instance %s has no address to look for on the LAN", in.Pos, in.Name)
-			return n, true
-		}
-	}
-	return n, false
+	return []notice{{
+		loss: fmt.Sprintf("%s: vrrp_instance %s moves to the backup and back while the master migrates, and its hooks run each time; "+
+			"if they promote a database, data that clients write meanwhile can be lost", c.Instances[i].Pos, c.Instances[i].Name),
+		fix: "in that case, stop the writers until both machines are migrated, and check the roles before you start them",
+	}}
 }
 
 // timeoutNotices warns if a pause that keepalived rides out would now cause a failover.

@@ -1,10 +1,12 @@
 package migrate
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
 
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
@@ -16,7 +18,6 @@ const hookOnly = "vrrp_instance H {\ninterface lo\nvirtual_router_id 9\nnotify_m
 func TestEachNoticeHasTheLineThatPreventsIt(t *testing.T) {
 	const ipv6 = "2001:db8::10/64"
 	for _, c := range []struct{ file, loss, line string }{
-		{hookOnly, "would not fail over", "tiebreak ssh://USER@HOST/DIR"},
 		{instance, "a pause of the owner of 300ms now moves the addresses", "heartbeat_timeout 3s"},
 		{instance + hookOnly, "promotes the standby", "heartbeat_timeout 3s"},
 		{strings.Replace(instance, virtualIP.String(), ipv6, 1), "keepalived.conf:4: 2001:db8::10 will be deprecated", ipv6 + " preferred_lft forever"},
@@ -40,25 +41,84 @@ func TestEachNoticeHasTheLineThatPreventsIt(t *testing.T) {
 }
 
 func TestLossOfFailoverNeedsConsent(t *testing.T) {
+	onBackup(t, "lan without an address", hookOnly+"raft {\ntiebreak lan\n}\n", func(t *testing.T, h *fakeHost) {
+		for _, o := range []Options{{}, joining} {
+			wantError(t, h.run(o), "would not fail over", "remove the line", "--force")
+			h.wantSteps()
+			h.wantFiles()
+		}
+		testutil.Must(t, h.run(Options{Force: true}))
+		if !h.invited().Force {
+			t.Errorf("the next machine would refuse the printed line:\n%s", &h.out)
+		}
+	})
+}
+
+func TestRoutedIsAnnouncedAndNeedsNoConsent(t *testing.T) {
 	for name, c := range map[string]struct {
 		file  string
 		cloud machine.Platform
+		lan   LAN
 	}{
-		"no address":          {file: hookOnly},
-		"lan in the file":     {file: hookOnly + "raft {\ntiebreak lan\n}\n"},
-		"a group without one": {file: instance + hookOnly + "raft {\nownership separate\n}\n"},
-		"a cloud":             {file: instance, cloud: machine.GoogleCloud},
+		"no address":    {file: hookOnly},
+		"a cloud":       {file: instance, cloud: machine.GoogleCloud},
+		"a routed peer": {file: instance, lan: LAN{RoutedPeer: netip.MustParseAddr("198.51.100.1")}},
+		"a tunnel":      {file: instance, lan: LAN{NoARP: true}},
 	} {
 		onBackup(t, name, c.file, func(t *testing.T, h *fakeHost) {
-			h.cloud = c.cloud
-			for _, o := range []Options{{}, joining} {
-				wantError(t, h.run(o), "would not fail over", "tiebreak ssh://", "--force")
-				h.wantSteps()
-				h.wantFiles()
+			h.cloud, h.lan = c.cloud, c.lan
+			testutil.Must(t, h.run(Options{DryRun: true}))
+			wantText(t, h.talk.String(), "the pair gets tiebreak routed", "two owners", "raftvip tiebreak set ssh://")
+			if strings.Contains(h.talk.String(), "300ms") {
+				t.Errorf("migrate warns of a timeout that this pair does not get:\n%s", &h.talk)
 			}
-			testutil.Must(t, h.run(Options{Force: true}))
-			if !h.invited().Force {
-				t.Errorf("the next machine would refuse the printed line:\n%s", &h.out)
+			testutil.Must(t, h.run(Options{}))
+		})
+	}
+}
+
+func TestGroupWithoutAnAddressBesideOthersKeepsLAN(t *testing.T) {
+	onBackup(t, "separate", instance+hookOnly+"raft {\nownership separate\n}\n", func(t *testing.T, h *fakeHost) {
+		testutil.Must(t, h.run(Options{DryRun: true}))
+		wantText(t, h.talk.String(), "one group would not fail over", "raftvip tiebreak set routed")
+	})
+}
+
+func TestWhichPairWantsRouted(t *testing.T) {
+	withoutLAN, untested := api.Tiebreak{Mode: "owner", Unchosen: true, NoLAN: "the peer is behind a router"}, api.Tiebreak{Mode: "owner", Unchosen: true}
+	for name, c := range map[string]struct {
+		line  string
+		cloud machine.Platform
+		got   api.Tiebreak
+		want  bool
+	}{
+		"no LAN":                                {got: withoutLAN, want: true},
+		"a LAN":                                 {got: api.Tiebreak{Mode: "lan"}},
+		"a LAN, and a group without an address": {got: api.Tiebreak{Mode: "lan", NoLAN: "it has no address"}},
+		"the operator has set owner":            {got: api.Tiebreak{Mode: "owner", NoLAN: withoutLAN.NoLAN}},
+		"a LAN that needs a repair":             {got: untested},
+		"a cloud that ignores ARP":              {cloud: machine.AWS, got: untested, want: true},
+		"a cloud whose LAN passes":              {cloud: machine.AWS, got: api.Tiebreak{Mode: "lan"}},
+		"the file names a register":             {line: "tiebreak ssh://vote@nas", got: withoutLAN},
+		"the file forbids a failover":           {line: "tiebreak owner", got: withoutLAN},
+	} {
+		onBackup(t, name, instance+"raft {\n"+c.line+"\n}\n", func(t *testing.T, h *fakeHost) {
+			h.cloud = c.cloud
+			m := h.migration(Options{DryRun: true})
+			testutil.Must(t, m.Run(t.Context()))
+			if why := m.WantsRouted(c.got); (why != "") != c.want {
+				t.Errorf("WantsRouted = %q, want a reason: %v", why, c.want)
+			}
+		})
+	}
+}
+
+func TestMasterHookIsAWarningAboutData(t *testing.T) {
+	for file, want := range map[string]bool{instance: false, strings.Replace(instance, "lo\n", "lo\nnotify_master /bin/true\n", 1): true} {
+		onBackup(t, fmt.Sprint(want), file, func(t *testing.T, h *fakeHost) {
+			testutil.Must(t, h.run(Options{DryRun: true}))
+			if said := h.talk.String(); strings.Contains(said, "data that clients write") != want || strings.Contains(said, "stop the writers") != want {
+				t.Errorf("migrate says:\n%s\nwant the warning: %v", said, want)
 			}
 		})
 	}
@@ -121,8 +181,9 @@ func TestKeywordsThatLoseTheirEffectAreNamed(t *testing.T) {
 func TestCloudLeadsToItsDriver(t *testing.T) {
 	onBackup(t, "gcp", instance, func(t *testing.T, h *fakeHost) {
 		h.cloud = machine.GoogleCloud
-		wantError(t, h.run(Options{}), "raftvip set --cloud gcp", "docs/cloud/gcp.md")
-		testutil.Must(t, h.run(Options{Peer: "there", Token: "TOKEN", Force: true}))
+		testutil.Must(t, h.run(Options{DryRun: true}))
+		wantText(t, h.talk.String(), "raftvip set --cloud gcp", "docs/cloud/gcp.md")
+		testutil.Must(t, h.run(Options{Peer: "there", Token: "TOKEN"}))
 		wantText(t, h.out.String(), "raftvip set --cloud gcp")
 	})
 }
@@ -154,9 +215,8 @@ func TestPairWithoutFailoverIsAnnouncedBeforeKeepalivedStops(t *testing.T) {
 	}{
 		"a silent gateway": {lan: LAN{SilentGateway: addr}, cure: "raftvip tiebreak set lan gateway none"},
 		"a named gateway":  {lan: LAN{SilentGateway: addr}, line: "tiebreak lan gateway 192.0.2.1", cure: "remove the line"},
-		"a routed peer":    {lan: LAN{RoutedPeer: addr}, cure: "raftvip tiebreak set ssh://"},
-		"a tunnel":         {lan: LAN{NoARP: true}, cure: "raftvip tiebreak set ssh://"},
-		"owner":            {line: "tiebreak owner", cure: `"tiebreak lan"`},
+		"lan on a tunnel":  {lan: LAN{NoARP: true}, line: "tiebreak lan", cure: "remove the line"},
+		"owner":            {line: "tiebreak owner", cure: "remove that line"},
 		"a register":       {line: "tiebreak ssh://vote@nas", cure: "give it access"},
 	} {
 		onBackup(t, name, instance+"raft {\n"+c.line+"\n}\n", func(t *testing.T, h *fakeHost) {

@@ -175,6 +175,9 @@ func (m *Migration) printPlan() {
 	default:
 		item("start raftvip, and turn VRRP off unless a further keepalived is found; add --keep-vrrp if you know of one")
 	}
+	if m.file.Raft.Tiebreak == "" && !m.KeepVRRP {
+		item("give the finished pair the tie-breaker lan, or routed if its machines share no LAN")
+	}
 	for _, w := range m.file.Warnings {
 		if s.Checker == nil || !slices.Contains(m.file.VirtualServers, w.Pos) {
 			fmt.Fprintln(m.Progress, w)

@@ -77,7 +77,7 @@ func TestDatabasePairMigratesFromItsReplica(t *testing.T) {
 	})
 	onBackup(t, "the check fails under raftvip", writer, func(t *testing.T, h *fakeHost) {
 		h.serves, h.peerPreempts, h.spoil = true, false, failsOn(check.KindScript, 0, 1)
-		wantError(t, h.run(next), "no machine serves 192.0.2.10: primary failed")
+		wantError(t, h.run(next), "does not serve 192.0.2.10, and hears no VRRP master that does: primary failed")
 		h.wantKeepalived()
 	})
 }
@@ -91,7 +91,7 @@ func TestForcedMigrationIsNotCompleteWhileAnAddressIsSilent(t *testing.T) {
 	} {
 		onBackup(t, name, writer, func(t *testing.T, h *fakeHost) {
 			h.spoil = spoil
-			wantError(t, h.run(Options{Peer: "there", Token: "TOKEN", Force: true}), "no machine serves 192.0.2.10", "--undo")
+			wantError(t, h.run(Options{Peer: "there", Token: "TOKEN", Force: true}), "raftvip does not serve 192.0.2.10", "--undo")
 		})
 	}
 }

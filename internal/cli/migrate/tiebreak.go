@@ -6,8 +6,10 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/machine"
+	"github.com/raftvip/raftvip/internal/placement"
 )
 
 const setRegister = "after the migration, name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/registers.md)"
@@ -23,46 +25,96 @@ func suitsDriver(c *config.Config, cloud machine.Platform) bool {
 	return cloud.Driver() != "" && !c.SelectsWriter()
 }
 
-// tiebreakNotices predicts the test of the tie-breaker, which needs both daemons and so comes too late.
-// A prediction refuses nothing, and each fix also works after the migration.
-func (m *Migration) tiebreakNotices(ctx context.Context) []notice {
+// whyNoLAN says why the file or the platform rules out the tie-breaker lan, or returns "".
+func whyNoLAN(c *config.Config, cloud machine.Platform) string {
+	if why := whyAddressless(c); why != "" && len(placement.FileAddresses(c)) == 0 {
+		return why
+	}
+	if cloud != "" {
+		return fmt.Sprintf("the %s network ignores ARP", cloud)
+	}
+	return ""
+}
+
+// whyAddressless names an instance that lan gives no failover, or returns "".
+func whyAddressless(c *config.Config) string {
+	if names := placement.Addressless(placement.InstancesOf(c)); len(names) > 0 {
+		return fmt.Sprintf("vrrp_instance %s has no address to look for on the LAN", names[0])
+	}
+	return ""
+}
+
+// WantsRouted says why the new pair needs tiebreak routed to fail over as keepalived did, or returns "".
+func (m *Migration) WantsRouted(t api.Tiebreak) (why string) {
+	switch {
+	case m.file.Raft.Tiebreak != "", !t.Unchosen:
+		return ""
+	case t.NoLAN != "":
+		return t.NoLAN
+	}
+	return whyNoLAN(m.file, m.Host.Platform()) // its test may have failed for another reason first
+}
+
+// routedNotice says beforehand that the pair gets the weaker tie-breaker.
+func (m *Migration) routedNotice(why string) notice {
+	n := notice{
+		loss: why + "; unless the LAN passes its test, the pair gets tiebreak routed, which has two owners in a network split, as keepalived has",
+		fix:  "to rule out two owners, " + setRegister,
+	}
+	if cloud := m.Host.Platform(); suitsDriver(m.file, cloud) {
+		n.fix += fmt.Sprintf(`; or replace the hook by "raftvip set --cloud %s" (%s)`, cloud.Driver(), cloud.Page())
+	}
+	return n
+}
+
+// tiebreakNotices predicts the test of the tie-breaker, which needs both daemons and so comes too late. routed is
+// the expected result of WantsRouted. A prediction refuses nothing, and each fix also works after the migration.
+func (m *Migration) tiebreakNotices(ctx context.Context) (_ []notice, routed bool) {
 	if _, told := lostFailover(m.file, m.Host.Platform()); told || m.KeepVRRP {
-		return nil
+		return nil, false
 	}
 	r := m.file.Raft
 	t, _ := config.ParseTiebreak(r.Tiebreak) // reliesOnLAN covers a file without one
 	switch {
 	case reliesOnLAN(m.file):
-		return m.lanNotices(ctx, t.Gateway)
+		if why := whyNoLAN(m.file, m.Host.Platform()); why != "" {
+			return []notice{m.routedNotice(why)}, true
+		}
+		all, routed := m.lanNotices(ctx, t.Gateway)
+		if why := whyAddressless(m.file); why != "" && !routed {
+			all = append(all, notice{"one group would not fail over when its owner loses power, because " + why,
+				`after the migration, name a register; or run "raftvip tiebreak set routed", which gives all groups two owners in a split`})
+		}
+		return all, routed
 	case t.Mode == state.TiebreakOff, t.Mode == state.TiebreakOwner:
-		return []notice{{fmt.Sprintf(noFailover+"%s says tiebreak %s", r.TiebreakPos, t), `write "tiebreak lan" there on both machines, and run raftvip reload where raftvip runs`}}
+		return []notice{{fmt.Sprintf(noFailover+"%s says tiebreak %s", r.TiebreakPos, t), "remove that line on both machines before you go on"}}, false
 	case t.Mode == state.TiebreakRegister:
 		m.step("testing the register")
 		if err := m.Host.ReadRegister(ctx, m.file, t.Register); err != nil {
 			return []notice{{fmt.Sprint(noFailover+"this machine cannot use the register: ", err),
-				"give it access (docs/registers.md); after the migration, in a root shell, run: raftvip reload && raftvip tiebreak show"}}
+				"give it access (docs/registers.md); after the migration, in a root shell, run: raftvip reload && raftvip tiebreak show"}}, false
 		}
 	}
-	return nil
+	return nil, t.Mode == state.TiebreakRouted
 }
 
-func (m *Migration) lanNotices(ctx context.Context, gateway string) (all []notice) {
+func (m *Migration) lanNotices(ctx context.Context, gateway string) (all []notice, routed bool) {
 	var examined []string
 	for _, in := range m.file.Instances {
 		if in.Interface == "" || len(in.Addresses) == 0 || slices.Contains(examined, in.Interface) {
 			continue
 		}
 		examined = append(examined, in.Interface)
+		lan, err := m.Host.LAN(ctx, m.file, in, gateway)
 		var n notice
-		switch lan, err := m.Host.LAN(ctx, m.file, in, gateway); {
+		switch why := lan.whyNone(in.Interface); {
 		case err != nil:
 			all = append(all, notice{loss: fmt.Sprintf("the LAN on %s was not checked: %s", in.Interface, err)})
 			continue
-		case lan.NoARP:
-			n = notice{fmt.Sprintf(noFailover+"interface %s does not use ARP", in.Interface), setRegister}
-		case lan.RoutedPeer.IsValid():
-			n = notice{fmt.Sprintf("a pair may not fail over when its owner loses power, because the peer %s is behind a router", lan.RoutedPeer),
-				setRegister + `; or see "In a cloud" in docs/migration-reference.md`}
+		case why != "" && m.file.Raft.Tiebreak == "":
+			return []notice{m.routedNotice(why)}, true
+		case why != "":
+			n = notice{noFailover + why, "migrate then sets tiebreak routed"}
 		case lan.SilentGateway.IsValid():
 			n = notice{fmt.Sprintf(noFailover+"the gateway %s does not answer on %s", lan.SilentGateway, in.Interface),
 				"repair the gateway; or after the migration, run: raftvip tiebreak set lan gateway none"}
@@ -74,5 +126,16 @@ func (m *Migration) lanNotices(ctx context.Context, gateway string) (all []notic
 		}
 		all = append(all, n)
 	}
-	return all
+	return all, false
+}
+
+// whyNone says why the nodes share no LAN on an interface, or returns "".
+func (l LAN) whyNone(link string) string {
+	switch {
+	case l.NoARP:
+		return fmt.Sprintf("interface %s does not use ARP", link)
+	case l.RoutedPeer.IsValid():
+		return fmt.Sprintf("the peer %s is behind a router", l.RoutedPeer)
+	}
+	return ""
 }

@@ -56,6 +56,10 @@ func (m *Migration) withdraw(ctx context.Context) error {
 			fmt.Fprintln(m.Out, "raftvip does not run here. If another machine still lists this one as a member, run raftvip node remove there.")
 			return nil
 		}
+		if neverVoted := st.Phase != "" && self(st).Role != "voter"; neverVoted {
+			fmt.Fprintln(m.Out, "This node has never entered the cluster. Run raftvip node remove for it on the other machine.")
+			return nil
+		}
 		return err
 	}
 	theirs, diags := config.Load(m.old.File, config.Options{})

@@ -111,7 +111,7 @@ func hearsMaster(st api.Status) error {
 			}
 		}
 		if v.Master == nil && !v.Up && !unownable(st, v.Instance) {
-			return fmt.Errorf("%s has no VRRP master: %s", v.Instance, v.Why)
+			return fmt.Errorf("raftvip hears no VRRP master of %s: %s", v.Instance, v.Why)
 		}
 	}
 	return nil
@@ -137,16 +137,25 @@ func served(st api.Status) error {
 	for _, g := range st.Groups {
 		for _, a := range g.Addresses {
 			if why := unserved(st, g, a); why != "" {
-				return fmt.Errorf("no machine serves %s: %s", a.Prefix.Addr(), why)
+				return fmt.Errorf("raftvip does not serve %s, and hears no VRRP master that does: %s", a.Prefix.Addr(), why)
+			}
+		}
+		for _, instance := range g.Addressless {
+			if g.Owner == "" && !followsMaster(st, instance) {
+				return fmt.Errorf("raftvip is not the master of %s, and hears no other: %s", instance, g.Why)
 			}
 		}
 	}
 	return nil
 }
 
-// unserved says why an address of a group is not served, or returns "".
+func followsMaster(st api.Status, instance string) bool {
+	return slices.ContainsFunc(st.VRRP, func(v api.VirtualRouter) bool { return v.Instance == instance && !v.Up && v.Master != nil })
+}
+
+// unserved says why an address of a group is not known to be served, or returns "".
 func unserved(st api.Status, g api.Group, a api.Address) string {
-	if slices.ContainsFunc(st.VRRP, func(v api.VirtualRouter) bool { return v.Instance == a.Instance && !v.Up && v.Master != nil }) {
+	if followsMaster(st, a.Instance) {
 		return ""
 	}
 	i := slices.IndexFunc(st.Nodes, func(n api.Node) bool { return n.Name == g.Owner })

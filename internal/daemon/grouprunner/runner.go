@@ -140,6 +140,7 @@ func (s *Set) open(t *Runner) {
 		Addresses: func(list *state.State) owner.Resolved { return s.placed(t, list) },
 		Record:    func(m state.Move) { s.write(t, state.Command{Move: &m}) },
 		Loss:      s.Loss,
+		Routed:    func() bool { return s.Node.Known().Pair.Tiebreak.Mode == state.TiebreakRouted },
 		Beat:      func() { s.Watchdog.Beat(t.ID) },
 	}
 	if !s.kernel.Witness() {

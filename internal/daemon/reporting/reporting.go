@@ -5,6 +5,7 @@
 package reporting
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -53,9 +54,23 @@ type Config struct {
 	Service systemd.Manager
 	// Timings are what the parts of the daemon measure for the metrics.
 	Timings Timings
-	// OpenCloud and Apart are those of announce.Config.
+	// OpenCloud is that of announce.Config.
 	OpenCloud func(message.Cloud) announce.Driver
-	Apart     func(group string) bool
+	// RunHook, if not nil, replaces the executor of the hooks.
+	RunHook hook.Runner
+	// Pair is unused without a cluster.
+	Pair Pair
+}
+
+// A Pair is the tie-breaker's part in the hooks and announcers: a tiebreak.Service.
+type Pair interface {
+	// Apart and ApartRouted are those of announce.Config.
+	Apart(group string) bool
+	ApartRouted(group string) bool
+	// Routed reports whether the cluster is a pair under tiebreak routed.
+	Routed() bool
+	// Repeats returns hook.Ownership.Repeat of a group, by name.
+	Repeats(name string) uint64
 }
 
 // Observers are the parts that follow this node's state.
@@ -82,7 +97,7 @@ type Observers struct {
 func New(c Config) *Observers {
 	o := &Observers{Config: c, runner: script.NewExecutor()}
 	o.Hooks = hook.New(hook.Config{
-		Log: c.Log, File: c.File, Present: o.presentForHooks, Snapshots: c.Snapshots, Runner: o.runner, Started: c.Checks.Started, Say: c.Service.Status,
+		Log: c.Log, File: c.File, Present: o.presentForHooks, Snapshots: c.Snapshots, Runner: cmp.Or[hook.Runner](c.RunHook, o.runner), Started: c.Checks.Started, Say: c.Service.Status,
 		Path: filepath.Join(c.DataDir, hooksFile), Changed: c.Inputs,
 	})
 	if !c.Witness {
@@ -92,11 +107,12 @@ func New(c Config) *Observers {
 		c.Snapshots.Subscribe(routesSubscriber{o.Routes})
 	}
 	if !c.Witness && c.Node != nil {
-		o.Hooks.AwaitRelease = o.awaitRelease
+		o.Hooks.AwaitRelease, o.Hooks.OverlapByDefault = o.awaitRelease, c.Pair.Routed
 		o.Announcers = announce.New(announce.Config{
 			Log: c.Log, Node: c.Node.Self().Name, File: c.File, Instances: o.announced, Lease: c.Runners.Lease, Runner: o.runner, Sockets: c.Runners,
 			Note: c.Runners.Note, Snapshots: c.Snapshots, Changed: c.Inputs,
-			Peers: c.Runners.PeerAnnouncers, Useless: c.Runners.Useless, Indispensable: c.Runners.Indispensable, Apart: c.Apart, OpenCloud: c.OpenCloud,
+			Peers: c.Runners.PeerAnnouncers, Useless: c.Runners.Useless, Indispensable: c.Runners.Indispensable,
+			Apart: c.Pair.Apart, ApartRouted: c.Pair.ApartRouted, OpenCloud: c.OpenCloud,
 		})
 	}
 	return o
@@ -108,7 +124,13 @@ func (r routesSubscriber) Notify() { r.Look() }
 
 func (o *Observers) presentForHooks() []hook.Present {
 	s := o.snapshot()
-	return routed(s.File, o.present(s), o.Routes.Tried)
+	all := o.present(s)
+	for i, p := range all {
+		if o.Node != nil && p.State == hook.Master {
+			all[i].Ownership.Repeat = o.Pair.Repeats(p.OwnedBy)
+		}
+	}
+	return routed(s.File, all, o.Routes.Tried)
 }
 
 // ServeHooks starts the executor of hooks. The function that it returns runs shutdown_script and

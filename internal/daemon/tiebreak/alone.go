@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster"
@@ -44,6 +43,9 @@ func (s *Service) survivorFacts() survivorFacts {
 		if owner := s.cfg.Owners.OwnerOnLAN(id); owner != nil && owner.Role().Answers {
 			out.serving = true
 		}
+		if role := s.cfg.Owners.RoleRouted(id); role.Owning && !role.Empty && len(known.VirtualAddresses()) == 0 {
+			out.serving = true
+		}
 	}
 	peer := s.keeper.Status().PeerID
 	for _, n := range known.SortedNodes() {
@@ -53,15 +55,21 @@ func (s *Service) survivorFacts() survivorFacts {
 	}
 	heard := slices.ContainsFunc(s.node.Reports(), func(r cluster.SeenReport) bool { return r.NodeID == peer })
 	out.joinsByFile, out.mayHaveMoved = len(s.cfg.File().Raft.Peers) > 0, !heard || self.Address != s.node.Advertise()
-	if s.inCloud() {
+	if s.withoutLAN() {
 		out.hindrance, out.cloudFacts = s.cloudHindrance()
 	}
 	fit, _ := s.cfg.Owners.Fit()
+	if len(known.VirtualAddresses()) == 0 { // Fit counts only addresses
+		fit = !s.someGroup(func(id string, _ pair.View) bool {
+			role := s.cfg.Owners.RoleRouted(id)
+			return !role.Empty && !role.Fit
+		})
+	}
 	switch err := s.lan.Hindrance(); {
 	case !fit:
 		why, unselected := s.cfg.Owners.WhyUnfit()
 		out.hindrance, out.unfit, out.unselected = "it "+why, true, unselected
-	case s.inCloud(): // the LAN does not matter
+	case s.withoutLAN(): // the LAN does not matter
 	case err != nil:
 		out.hindrance = err.Error()
 	case !s.waived() && s.keeper.Status().Pair.Tiebreak.Gateway != state.NoGateway:
@@ -75,6 +83,15 @@ func (s *Service) survivorFacts() survivorFacts {
 		}
 	}
 	return out
+}
+
+func (s *Service) someGroup(holds func(id string, v pair.View) bool) bool {
+	for id, g := range s.keeper.Vote().Groups() {
+		if holds(id, g.View()) {
+			return true
+		}
+	}
+	return false
 }
 
 // alone describes a node whose peer does not respond.
@@ -180,10 +197,11 @@ func (s *Service) RefuseRemoval(removed state.NodeRecord) error {
 	if status.Absent && s.keeper.Sighting().Runs {
 		return pair.NotGone(removed.Name)
 	}
-	if !slices.ContainsFunc(slices.Collect(maps.Values(s.keeper.Vote().Groups())), func(g pair.Group) bool {
-		v := g.View()
-		return v.Serves && v.Silence >= v.Promise && !v.OnLAN
-	}) {
+	peerMayOwn := func(id string, v pair.View) bool {
+		standsInFor := v.Serves || s.Routed() && !s.cfg.Owners.RoleRouted(id).Empty
+		return standsInFor && v.Silence >= v.Promise && !v.OnLAN
+	}
+	if !s.someGroup(peerMayOwn) {
 		return nil
 	}
 	return state.Refuse(state.CodeNotReady, fmt.Sprintf("switch %s off, and run: raftvip node remove %[1]s --force", removed.Name),

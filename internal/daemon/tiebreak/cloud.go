@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pair/cloud"
 	"github.com/raftvip/raftvip/internal/pair/lan"
@@ -21,34 +22,44 @@ import (
 
 var byCloud = state.Tiebreak{Mode: state.TiebreakCloud}
 
-// UseAnnouncers gives the Service the node's announcers, before anything runs. A witness has none.
-func (s *Service) UseAnnouncers(a *announce.Announcers) { s.announcers = a }
+// Observe gives the Service the node's announcers and hook.Hooks.Stage, before anything runs. A witness has no announcers.
+func (s *Service) Observe(a *announce.Announcers, stage func(name string) hook.Stage) {
+	s.announcers, s.rivalry.stage = a, stage
+}
 
 func (s *Service) inCloud() bool { return s.keeper.Status().Pair.Tiebreak == byCloud }
 
+// withoutLAN reports whether the cloud's watcher gives the leases.
+func (s *Service) withoutLAN() bool { return s.inCloud() || s.Routed() }
+
+// obstacleNow returns what rules out the tie-breaker that is in force, or nil.
+func (s *Service) obstacleNow() error { return s.obstacle(s.keeper.Status().Pair.Tiebreak.Mode) }
+
 // Apart reports whether a group misses its peer under tiebreak cloud.
-func (s *Service) Apart(group string) bool {
+func (s *Service) Apart(group string) bool { return s.inCloud() && s.apart(group) }
+
+func (s *Service) apart(group string) bool {
 	g := s.keeper.Vote().Groups()[group]
-	if g == nil || !s.inCloud() || !s.keeper.Vote().Grant().LAN {
+	if g == nil || !s.keeper.Vote().Grant().LAN {
 		return false
 	}
 	v := g.View()
 	return v.Voter != "" && cloud.Apart(v)
 }
 
-// ownerOnLAN hides the groups from the LAN's watcher while the cloud gives the leases.
+// ownerOnLAN hides the groups from the LAN's watcher while the cloud's watcher gives the leases.
 func (s *Service) ownerOnLAN(group string) lan.Owner {
-	if s.inCloud() {
+	if s.withoutLAN() {
 		return nil
 	}
 	return s.cfg.Owners.OwnerOnLAN(group)
 }
 
-// watchCloud gives leases under tiebreak cloud until ctx ends.
+// watchCloud gives leases under tiebreak cloud or routed until ctx ends.
 func (s *Service) watchCloud(ctx context.Context) {
 	w := cloud.Watcher{
 		Log: s.cfg.Log, Now: boottime.Now, Vote: s.keeper.Vote(), Role: s.roleInCloud, Changed: s.cfg.Owners.Reconsider,
-		Applies: func() bool { return s.inCloud() && s.obstacle(state.TiebreakCloud) == nil },
+		Applies: func() bool { return s.withoutLAN() && s.obstacleNow() == nil }, Claims: s.claims.offer,
 	}
 	w.Run(ctx)
 }
@@ -60,7 +71,7 @@ func (s *Service) reportCloud(ctx context.Context) {
 	s.cfg.LinksChanged.Subscribe(woken)
 	for {
 		changed, status := s.keeper.Changed(), s.keeper.Status()
-		if status.Pair.Tiebreak == byCloud {
+		if s.withoutLAN() {
 			if result := s.cloudPreflight(s.announcers.Status()); result != status.Own.Preflight {
 				s.keeper.Report(status.Pair.Series, result)
 				changed = s.keeper.Changed() // the report itself is no news
@@ -78,7 +89,10 @@ func (s *Service) reportCloud(ctx context.Context) {
 }
 
 func (s *Service) cloudPreflight(announcers []api.Announcer) pair.Preflight {
-	err := s.obstacle(state.TiebreakCloud)
+	err := s.obstacleNow()
+	if s.Routed() { // it takes over whatever its announcers say, and status reports those by themselves
+		return pair.PreflightOf(0, err)
+	}
 	for _, a := range announcers {
 		switch {
 		case err != nil:
@@ -123,6 +137,12 @@ func obstacle(mode state.TiebreakMode, file *config.Config, instances []state.In
 	if !mode.StandsIn() || mode == state.TiebreakLAN && file.OnlyARP() {
 		return nil
 	}
+	if mode == state.TiebreakRouted {
+		if file.MovesSlowly(instances) {
+			return errDriverMoves
+		}
+		return nil
+	}
 	index := file.Index()
 	asksForGuard := func(by config.Announcer) bool {
 		fencing := file.CloudOf(by).Fencing
@@ -147,6 +167,8 @@ func obstacle(mode state.TiebreakMode, file *config.Config, instances []state.In
 	return nil
 }
 
+var errNotByARP = errors.New("so ARP cannot show who serves it")
+
 func notByARP(instance string, announcers []config.Announcer) error {
 	by, where := announcers[0], "--cloud"
 	for _, other := range announcers {
@@ -157,7 +179,7 @@ func notByARP(instance string, announcers []config.Announcer) error {
 	if by.Pos != (config.Pos{}) {
 		where = by.Pos.String()
 	}
-	return fmt.Errorf("%s: instance %s is announced by %s, so ARP cannot show who serves it", where, instance, by.Kind)
+	return fmt.Errorf("%s: instance %s is announced by %s, %w", where, instance, by.Kind, errNotByARP)
 }
 
 // cloudFacts are what the rules of tiebreak cloud say about a node whose peer is away.
@@ -178,10 +200,13 @@ type cloudFacts struct {
 
 // cloudHindrance says why a fit node does not stand in.
 func (s *Service) cloudHindrance() (why string, f cloudFacts) {
-	if err := s.obstacle(state.TiebreakCloud); err != nil {
+	if err := s.obstacleNow(); err != nil {
 		return err.Error(), f
 	}
 	why = "it must reach the provider's API"
+	if s.Routed() {
+		why = "it has only just started, or its interface has no carrier"
+	}
 	for id, g := range s.keeper.Vote().Groups() {
 		role, v := s.roleInCloud(id), g.View()
 		// A lost end explains the owner's silence. That owner probably serves, so this is no known outage.

@@ -39,8 +39,9 @@ type facts struct {
 	fileFault string
 	// inside means that the register is on one of the nodes, or behind a virtual address.
 	inside bool
-	// empty means that the cluster has no address.
-	empty         bool
+	// empty means that the cluster has no address, and no instance that does without one.
+	empty bool
+	routedFacts
 	survivorFacts // while the peer is away
 }
 
@@ -54,6 +55,8 @@ func promiseOf(t state.Tiebreak, forwards bool) string {
 		return "survives the loss of either node; at most one node answers"
 	case t.Mode == state.TiebreakCloud:
 		return "survives the loss of either node while the provider's API works; in a split, clients reach one node, but both may have run notify_master" + seeLimits
+	case t.Mode == state.TiebreakRouted:
+		return "survives the loss of either node; as with VRRP, both nodes own while they cannot hear each other" + seeLimits
 	case t.Gateway == state.NoGateway:
 		return "survives the loss of either node; as with VRRP, both nodes can answer if one cannot hear the other" + seeLimits
 	case t.Mode == state.TiebreakLAN && forwards:
@@ -70,8 +73,8 @@ type description struct {
 	api.Tiebreak
 	// lanFault says why a pair under owner cannot use lan. lanPassed is the setting that it could use.
 	lanFault, lanPassed string
-	// onlyRegister means that only a register can be the tie-breaker.
-	onlyRegister bool
+	// onlyRegister means that only a register can be the tie-breaker. lacksLAN means that no repair can make lan pass.
+	onlyRegister, lacksLAN bool
 }
 
 func (d *description) problem(fix, format string, args ...any) {
@@ -93,6 +96,7 @@ func describe(f facts) api.Tiebreak {
 	if f.status.Active {
 		d.nodes(t)
 	}
+	d.noteNoLAN(t)
 	d.risks(t)
 	d.Ready = len(d.Problems) == 0
 	if f.fileFault != "" {
@@ -120,7 +124,7 @@ func (d *description) nodes(t state.Tiebreak) {
 	for i, c := range []pair.Condition{own, peer} {
 		if t.Mode == state.TiebreakOwner {
 			d.lanFault, d.lanPassed = cmp.Or(d.lanFault, c.Preflight.Fault), cmp.Or(d.lanPassed, c.Preflight.Passed)
-			d.onlyRegister = d.onlyRegister || needsRegister(c.Preflight) || c.Preflight.Cause == causeRoutedPeer
+			d.onlyRegister, d.lacksLAN = d.onlyRegister || needsRegister(c.Preflight), d.lacksLAN || lacksLAN(c.Preflight)
 			c.Preflight = pair.Preflight{}
 		}
 		n := api.TiebreakNode{
@@ -147,8 +151,11 @@ func (d *description) nodes(t state.Tiebreak) {
 func (d *description) risks(t state.Tiebreak) {
 	s, usual := d.status, string(cmp.Or(d.usual, state.TiebreakLAN))
 	fix := fmt.Sprintf(ownerFix, usual)
-	if d.empty {
+	switch {
+	case d.empty:
 		fix = emptyFix
+	case d.addressless != "":
+		fix = d.fixWithoutLAN()
 	}
 	switch {
 	case t.Mode == state.TiebreakOff:
@@ -163,10 +170,15 @@ func (d *description) risks(t state.Tiebreak) {
 		if unchanged := s.Complete && t == d.setting.Effective() && noOlderSeries; unchanged {
 			d.await(d.self, d.peer)
 		}
+	case t.Mode == state.TiebreakOwner && d.NoLAN != "":
+		d.Pending = d.Holder == ""
+		d.problem(d.fixWithoutLAN(), "if %s fails, the other node cannot take over (tiebreak owner): %s", cmp.Or(d.Holder, "the owner"), d.NoLAN)
+	case d.NoLAN != "":
+		d.problem(d.fixWithoutLAN(), "if the master of %s fails, the other node cannot take over (tiebreak lan): %s", d.addressless, d.NoLAN)
 	case t.Mode == state.TiebreakOwner && d.choosing && d.lanFault != "":
 		d.Pending = d.Holder == ""
 		fix = "fix that, and the pair switches to " + usual + " within a minute; or " + registerFix
-		if d.onlyRegister {
+		if d.onlyRegister || d.lacksLAN {
 			fix = registerFix
 		}
 		d.problem(fix, "if %s fails, the other node cannot take over (tiebreak owner): %s", cmp.Or(d.Holder, "the owner"), d.lanFault)

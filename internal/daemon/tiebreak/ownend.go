@@ -103,9 +103,19 @@ func (s *Service) mayHaveDirectCable() bool {
 
 // roleInCloud returns this node's role in a group.
 func (s *Service) roleInCloud(group string) cloud.Role {
-	role := s.cfg.Owners.RoleInCloud(group)
+	roleIn := s.cfg.Owners.RoleInCloud
+	if s.Routed() {
+		roleIn = s.cfg.Owners.RoleRouted
+	}
+	role := roleIn(group)
 	if g := s.keeper.Vote().Groups()[group]; g != nil {
-		role.EndLost = s.followOwnEnd().Explains(boottime.Now(), g.View()) && !s.mayHaveDirectCable()
+		if peer, _ := s.peer(); role.Routed {
+			role.Rival, role.LowerID = s.claims.rival(group, g.View().Promise), s.node.Self().NodeID < peer.ID
+		}
+		end := s.followOwnEnd()
+		// Any routed pair may have a direct cable. While that is down, the tracking of the interface decides, as in keepalived.
+		mayBeCable := role.Routed && end.Lost || s.mayHaveDirectCable()
+		role.EndLost = end.Explains(boottime.Now(), g.View()) && !mayBeCable
 	}
 	return role
 }

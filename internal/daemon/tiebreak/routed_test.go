@@ -13,7 +13,7 @@ import (
 
 func TestPeerThatHearsNoProbeIsExplained(t *testing.T) {
 	for name, c := range map[string]struct{ peer, cause, fix string }{
-		"another subnet":  {"198.51.100.2", "the peer 198.51.100.2 is behind a router", "name a register"},
+		"another subnet":  {"198.51.100.2", "the peer 198.51.100.2 is behind a router", "to fail over as keepalived does"},
 		"the same subnet": {"192.0.2.2", "IP protocol 112 does not pass", "fix that"},
 	} {
 		t.Run(name, func(t *testing.T) {

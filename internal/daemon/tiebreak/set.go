@@ -26,17 +26,17 @@ const (
 // codeNoGateway refuses lan on a node without a default gateway.
 const codeNoGateway = state.CodeNotFound
 
-// causeRoutedPeer identifies a lan.RoutedPeerError between the nodes.
-const causeRoutedPeer = "routed_peer"
-
 // needsTest reports whether a setting depends on something outside the two nodes.
 func needsTest(t state.Tiebreak) bool {
 	return t.Mode.StandsIn() || t.Mode == state.TiebreakRegister
 }
 
 func levelOf(t state.Tiebreak) int {
-	if t == byCloud {
+	switch t.Mode {
+	case state.TiebreakCloud:
 		return state.CloudLevel
+	case state.TiebreakRouted:
+		return state.RoutedLevel
 	}
 	return state.PairLevel
 }
@@ -221,7 +221,7 @@ func (s *Service) tryHere(ctx context.Context, t state.Tiebreak) (api.Done, erro
 	case state.TiebreakLAN:
 		peer, _ := s.peer()
 		return api.Done{}, s.unusable(t, s.lan.Try(ctx, peer.ID, t.Gateway))
-	case state.TiebreakCloud: // a fault of the API is only reported: without it, no tie-breaker could move an address
+	case state.TiebreakCloud, state.TiebreakRouted: // a fault of the API is only reported: without it, no tie-breaker could move an address
 		return api.Done{}, s.unusable(t, s.obstacle(t.Mode))
 	case state.TiebreakRegister:
 		store, err := s.openRegister(t.Register)
@@ -240,7 +240,8 @@ func (s *Service) unusable(t state.Tiebreak, err error) error {
 		return nil
 	}
 	text := fmt.Sprintf("%s cannot use tiebreak %s: %s", s.node.Self().Name, t, err)
-	_, routed := errors.AsType[lan.RoutedPeerError](err)
+	_, behindRouter := errors.AsType[lan.RoutedPeerError](err)
+	withoutLAN := "nothing has changed; " + routedFactsOf(s.cfg.File(), s.node.Known()).fixWithoutLAN()
 	switch {
 	case errors.Is(err, lan.ErrUndecided):
 		return state.Refuse(state.CodeNotReady, `nothing has changed; see "raftvip status", and try again`, "%s", text)
@@ -248,8 +249,12 @@ func (s *Service) unusable(t state.Tiebreak, err error) error {
 		return state.Refuse(codeNoGateway, "nothing has changed; run raftvip tiebreak set lan gateway none, or name a host on that LAN in place of none", "%s", text)
 	case errors.Is(err, errSingleWriter):
 		return &state.Refusal{Code: state.CodeBadRequest, Cause: causeSingleWriter, Message: text, Hint: "nothing has changed; " + registerFix}
-	case routed:
-		return &state.Refusal{Code: state.CodeBadRequest, Cause: causeRoutedPeer, Message: text, Hint: "nothing has changed; " + registerFix}
+	case behindRouter:
+		return &state.Refusal{Code: state.CodeBadRequest, Cause: causeRoutedPeer, Message: text, Hint: withoutLAN}
+	case errors.Is(err, lan.ErrNoARP), errors.Is(err, errNotByARP):
+		return &state.Refusal{Code: state.CodeBadRequest, Cause: causeNoARP, Message: text, Hint: withoutLAN}
+	case errors.Is(err, errDriverMoves):
+		return state.Refuse(state.CodeBadRequest, `nothing has changed; run "raftvip tiebreak set cloud", or `+registerFix, "%s", text)
 	case t.Mode.StandsIn():
 		return state.Refuse(state.CodeBadRequest, "nothing has changed; fix that, or use a register (docs/pair.md)", "%s", text)
 	}

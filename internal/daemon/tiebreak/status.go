@@ -11,6 +11,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pair/lan"
+	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/register"
 )
 
@@ -34,8 +35,11 @@ func (s *Service) Outlook() string {
 		t, how = s.usual(), "that uses tiebreak %s if its test passes, and then %s"
 	}
 	survives, _, _ := strings.Cut(promiseOf(t, false), ";")
-	if t.Mode == state.TiebreakOff {
+	switch t.Mode {
+	case state.TiebreakOff:
 		survives = "survives the loss of neither node"
+	case state.TiebreakRouted:
+		survives += " but has two owners in a network split"
 	}
 	return fmt.Sprintf("the other two nodes form a pair "+how+"; see there: raftvip tiebreak show", t, survives)
 }
@@ -75,6 +79,8 @@ func (s *Service) testHere(ctx context.Context) pair.Preflight {
 		return s.lan.Preflight(ctx)
 	case state.TiebreakCloud:
 		return s.testCloud(ctx)
+	case state.TiebreakRouted:
+		return pair.PreflightOf(0, s.obstacleNow())
 	}
 	return pair.Preflight{}
 }
@@ -92,7 +98,8 @@ func (s *Service) facts() facts {
 	if s.waived() && f.status.Away {
 		f.status.Pair.Tiebreak, f.gateway = withoutGateway, netip.Addr{}
 	}
-	if f.empty = len(known.VirtualAddresses()) == 0; f.status.Away {
+	f.empty, f.routedFacts = !placement.HasWork(known.Instances), routedFactsOf(s.cfg.File(), known)
+	if f.status.Away {
 		f.survivorFacts = s.survivorFacts()
 	}
 	if text := s.fileFault.Load(); text != nil {

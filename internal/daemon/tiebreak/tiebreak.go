@@ -22,6 +22,7 @@ import (
 	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pair/cloud"
 	"github.com/raftvip/raftvip/internal/pair/lan"
+	"github.com/raftvip/raftvip/internal/pair/routed"
 	"github.com/raftvip/raftvip/internal/register"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -49,6 +50,9 @@ type Owners interface {
 	WhyUnfit() (why string, unselected bool)
 	OwnerOnLAN(group string) lan.Owner
 	RoleInCloud(group string) cloud.Role
+	RoleRouted(group string) cloud.Role
+	Tenure(group string) routed.Tenure
+	NoteRival(group, peer string, o routed.Overlap)
 	Reconsider()
 	SetUnreached(map[netip.Addr]string)
 	IgnoreDrain(bool)
@@ -62,7 +66,7 @@ type Config struct {
 	DataDir string
 	Owners  Owners
 	Links   func() []vip.Link
-	// Changed is notified when the interfaces may have changed.
+	// Changed is notified when the interfaces, the ownership or the hooks may have changed. The hooks follow it too.
 	Changed *wait.Signal
 	// LinksChanged is notified when Links has a new result. It is nil on a witness.
 	LinksChanged *wait.Signal
@@ -92,6 +96,8 @@ type Service struct {
 	trial      trial
 	waiver     waiver
 	ownEnd     ownEnd
+	rivalry    rivalry
+	claims     claims
 	// setting serializes the changes of the tie-breaker that start on this node, and committing those
 	// that it commits as leader. preparing serializes the writes of ssh keys.
 	setting, committing, preparing wait.Mutex
@@ -105,6 +111,8 @@ type Service struct {
 // New returns a Service. Give Keeper to the cluster node, and then call Attach.
 func New(c Config) *Service {
 	s := &Service{cfg: c, reloaded: make(chan struct{}, 1)}
+	s.rivalry = rivalry{woken: make(wait.Token, 1), repeats: make(map[string]uint64)}
+	s.claims.changed = make(wait.Token, 1)
 	s.keeper = pair.NewKeeper(pair.Config{Log: c.Log, Now: boottime.Now, Open: s.openRegister, Fit: c.Owners.Fit})
 	if err := s.waiver.load(c.DataDir); err != nil {
 		c.Log.Warn("this node cannot use the tie-breaker", "error", err, "hint", "repair or delete that file")
@@ -145,6 +153,8 @@ func (s *Service) Run(ctx context.Context) {
 	tasks.Go(func() { s.lan.Run(ctx) })
 	tasks.Go(func() { s.watchCloud(ctx) })
 	tasks.Go(func() { s.reportCloud(ctx) })
+	tasks.Go(func() { s.sendClaims(ctx) })
+	tasks.Go(func() { s.settleRivalry(ctx) })
 	tasks.Go(func() { s.waiver.keepSaved(ctx) })
 	s.follow(ctx)
 }
@@ -160,6 +170,8 @@ func (s *Service) Routes(node, control *http.ServeMux) {
 	api.HandlePeer(node, lan.PathListen, s.lan.Listen)
 	api.HandlePeer(node, lan.PathSuspect, s.lan.Suspect)
 	api.HandlePeer(node, pathTest, func(ctx context.Context, _ struct{}) (pair.Preflight, error) { return s.testHere(ctx), nil })
+	api.HandlePeer(node, pathClaims, s.hearClaims)
+	api.HandlePeer(node, pathRepeat, s.repeatHere)
 	api.HandlePeer(node, pathTry, s.tryHere)
 	api.HandlePeer(node, pathLogin, s.loginHere)
 	api.HandlePeer(node, pathRace, s.trial.race)

@@ -98,7 +98,7 @@ func TestMigrationCaseOfAHookThatMovesTheAddress(t *testing.T) {
 		f.run(m, "systemctl enable --now keepalived")
 	}
 	f.prints(lb1, "cat /root/state", "MASTER")
-	f.refuses(lb2, "raftvip migrate", "would not fail over", "tiebreak ssh://")
+	f.says(lb2, "raftvip migrate --dry-run", "tiebreak set ssh://")
 
 	nas, dir := f.lab.Client(0), filepath.Join(f.lab.Dir(), "nas")
 	must(t, os.Mkdir(dir, 0o755))

@@ -147,8 +147,9 @@ type Outages struct {
 func (o *Outages) Note(st api.Status, now time.Time) {
 	listed, owned := make(map[netip.Addr]bool), true
 	for _, g := range st.Groups {
+		owned = owned && (g.Owner != "" || !g.NeedsOwner())
 		for _, a := range g.Addresses {
-			listed[a.Prefix.Addr()], owned = true, owned && g.Owner != ""
+			listed[a.Prefix.Addr()] = true
 		}
 	}
 	inHistory := len(st.Problems) > 0 && verdict.ServiceOutage(st.Problems[0])

@@ -28,9 +28,9 @@ func Listen(id store.Identity, c *config.Config) string {
 // setting, the host in listen, the address given to init or join, or an address of this host.
 //
 // Among the host's addresses it prefers the previous choice if still usable, then the source
-// address towards one of peers (HOST:PORT), then an address in the subnet of a virtual address,
-// then the first. It never returns one of vips or an address that is about to expire. If there is
-// no better address, the previous choice stays.
+// address towards one of peers (HOST:PORT), then an address in the subnet of a virtual
+// address, then that of a migrated file's unicast VRRP, then the first. It never returns one of vips or an address
+// that is about to expire. If there is no better address, the previous choice stays.
 func Address(machine Host, id store.Identity, c *config.Config, peers []string, vips []netip.Addr) (string, error) {
 	address, err := chooseAdvertised(machine, id, c, peers, vips)
 	if err == nil {
@@ -74,6 +74,13 @@ func chooseAdvertised(machine Host, id store.Identity, c *config.Config, peers [
 	if own := here.firstGood(c.Raft.Peers); own != "" {
 		return own, nil
 	}
+	if len(peers) == 0 && !here.besideVirtual() { // heartbeats on the clients' LAN show that a port has failed
+		var sources []string
+		sources, peers = unicastEnds(c, port)
+		if own := here.firstGood(sources); own != "" {
+			return own, nil
+		}
+	}
 	for _, peer := range peers {
 		if source, ok := machine.SourceTowards(peer); ok {
 			if a, ok := here.longestLived(source); ok {
@@ -89,6 +96,23 @@ func chooseAdvertised(machine Host, id store.Identity, c *config.Config, peers [
 		return "", err
 	}
 	return net.JoinHostPort(best.String(), port), nil
+}
+
+// unicastEnds returns, as HOST:PORT, the addresses between which the keepalived that is being migrated speaks unicast.
+// A hosted server often admits nothing else on its public interface.
+func unicastEnds(c *config.Config, port string) (sources, peers []string) {
+	for _, in := range c.Instances {
+		if in.VRRP == nil || !c.Staged(in) || len(in.VRRP.Peers) == 0 {
+			continue
+		}
+		if in.VRRP.Source.IsValid() {
+			sources = append(sources, net.JoinHostPort(in.VRRP.Source.String(), port))
+		}
+		for _, p := range in.VRRP.Peers {
+			peers = append(peers, net.JoinHostPort(p.Addr.String(), port))
+		}
+	}
+	return sources, peers
 }
 
 // notVirtual refuses to advertise a virtual address, because it can move to another node.

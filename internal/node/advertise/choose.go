@@ -124,3 +124,10 @@ func Local(host Host, address string) bool {
 	own, err := hostAddresses(host)
 	return err == nil && addresses{own: own}.has(WithPort(address))
 }
+
+// besideVirtual reports whether the host has an address in the subnet of a virtual address.
+func (s addresses) besideVirtual() bool {
+	return slices.ContainsFunc(s.own, func(h hostAddress) bool {
+		return s.lasting(h) && !h.prefix.IsSingleIP() && slices.ContainsFunc(s.vips, h.prefix.Contains)
+	})
+}

@@ -71,3 +71,27 @@ func TestJoiningNodePrefersTheMembersLAN(t *testing.T) {
 		}
 	}
 }
+
+func TestMigratedNodeAdvertisesItsEndOfUnicastVRRP(t *testing.T) {
+	const public, private = "198.51.100.12", "10.0.0.12"
+	for lines, want := range map[string]string{
+		"":                            public,
+		"unicast_peer { 10.0.0.11 }":  private,
+		"unicast_peer { 192.0.2.11 }": public,
+		"unicast_src_ip 10.0.0.12\nunicast_peer { 192.0.2.11 }": private,
+		"unicast_src_ip 10.0.0.99\nunicast_peer { 10.0.0.11 }":  private, // another machine's address
+	} {
+		text := "vrrp_instance V {\ninterface eth1\nvirtual_router_id 1\nvirtual_ipaddress { 203.0.113.10/32 }\n" + lines + "\n}\n"
+		file, problems := config.LoadBytes("keepalived.conf", []byte(text), config.Options{HostName: "lb2", Stage: config.StageBeside})
+		if file == nil {
+			t.Fatal(problems)
+		}
+		host := routedHost{hostWith(t, public+" "+private)}
+		if got, err := Address(host, store.Identity{}, file, nil, []netip.Addr{netip.MustParseAddr("203.0.113.10")}); got != want+":7355" {
+			t.Errorf("with %q the node advertises %s, %v; want %s", lines, got, err, want)
+		}
+		if got, err := Address(host, store.Identity{}, file, nil, []netip.Addr{netip.MustParseAddr("198.51.100.100")}); got != public+":7355" {
+			t.Errorf("with %q and clients on its LAN, the node advertises %s, %v; want %s", lines, got, err, public)
+		}
+	}
+}

@@ -15,7 +15,7 @@ const identity = "node.json"
 // named are the files that any release has written. Each may have a twin that ends in ".new".
 var named = []string{
 	identity, "secret", "raft", "cluster.json", "seed.json", "base.json", "config.json", "peers.json", "machine.json", "void.json",
-	"successor.json", "groups.json", "hooks.json", "addresses.json", "peer-addresses.json", "gateway-none", "loopback.json",
+	"successor.json", "groups.json", "hooks.json", "addresses.json", "peer-addresses.json", "gateway-none", "doubts.json", "loopback.json",
 	"register_key", "register_key.pub", "register_known_hosts", left,
 }
 

@@ -1,8 +1,9 @@
-// Package cloud gives a node of a pair leases while its peer is missing, by what the cloud provider shows.
-// "The cloud" in ../DESIGN.md has the rules.
+// Package cloud gives a node of a pair leases while its peer is missing: by what the cloud provider shows, or
+// under tiebreak routed by the peer's silence alone. "The cloud" and "Routed pairs" in ../DESIGN.md have the rules.
 package cloud
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/pair"
@@ -20,6 +21,34 @@ type Role struct {
 	Here, Outdated, Unseen, MayAsk, Vacant, Lost bool
 	// Deleted is that of schedule.Observation too.
 	Deleted string
+	// Routed means that there is no provider to ask.
+	Routed bool
+	// Outdone means that this node serves worse than its peer did by its last report. It matters only if Routed.
+	Outdone bool
+	// Rival is the claim that the peer has sent within the last timeout, or nil. LowerID breaks a tie with it.
+	Rival   *Claim
+	LowerID bool
+	// Age is how long this process has watched the groups.
+	Age time.Duration
+}
+
+// A Claim tells the peer of a routed pair that a node stands in. It does not need Raft, whose election a disk may hold up.
+type Claim struct {
+	// Incumbent means that the node has owned ever since its peer supported it, and has served no worse.
+	Incumbent bool `json:"incumbent,omitempty"`
+	Leading   bool `json:"leading,omitempty"`
+}
+
+// losesTo reports whether this node must yield. The peer may only have been cut off, so the older owner stays.
+// Any other leader yields, as it does when it learns of the stand-in from its replies.
+func (own Claim) losesTo(rival Claim, lowerID bool) bool {
+	switch {
+	case own.Incumbent != rival.Incumbent:
+		return rival.Incumbent
+	case own.Leading != rival.Leading:
+		return own.Leading
+	}
+	return !lowerID
 }
 
 // reportDelay is how much later than this node the peer may confirm and report the same failure of a check.
@@ -53,13 +82,49 @@ const (
 	yield
 )
 
-// decide returns what a node does for a group while it is Apart. watched is how long this process has seen
-// that, so that its own pause does not pass for the peer's silence.
-func decide(v pair.View, r Role, watched time.Duration) action {
+const (
+	// insistWithin is how long an incumbent leader waits for its peer to yield. Its claim needs TCP, and the heartbeats do not.
+	insistWithin = 5 * time.Second
+	// listenAtLeast is how long a new process listens under a shorter timeout. Its peer needs that time to connect.
+	listenAtLeast = 2 * time.Second
+)
+
+// An absence is what a node has seen of one group since it has been Apart.
+type absence struct {
+	// since is when this process first saw that, so that its own pause does not pass for the peer's silence.
+	since time.Duration
+	// incumbent is Claim.Incumbent.
+	incumbent bool
+	// contestedAt is when the peer began to reply as a stand-in, or 0.
+	contestedAt time.Duration
+}
+
+func absenceAt(now time.Duration, v pair.View) absence {
+	return absence{since: now, incumbent: v.Backed}
+}
+
+func (a absence) step(now time.Duration, v pair.View, r Role) absence {
+	a.incumbent = a.incumbent && (v.Backed || v.OnLAN) && r.Owning && !r.Outdone
+	a.contestedAt = cmp.Or(a.contestedAt, now)
+	if !v.Contested {
+		a.contestedAt = 0
+	}
+	return a
+}
+
+func (a absence) claim(v pair.View) Claim { return Claim{Incumbent: a.incumbent, Leading: v.Leading} }
+
+// decide returns what a node does for a group while it is Apart.
+func decide(now time.Duration, v pair.View, r Role, a absence) action {
 	var (
-		leased   = v.Backed || v.OnLAN
-		peerHas  = r.Lost || v.Contested
-		peerGone = v.Silence >= v.Promise && watched >= v.Pace
+		leased    = v.Backed || v.OnLAN
+		insists   = r.Routed && a.incumbent && now-a.contestedAt < insistWithin
+		outranked = r.Rival != nil && !v.Backed && a.claim(v).losesTo(*r.Rival, r.LowerID)
+		peerHas   = r.Lost || v.Contested && !insists || outranked
+		// No provider shows a new process that its peer serves, so it listens for a whole timeout. It may be
+		// elected then, and only the replies to its first heartbeat show a stand-in.
+		listens  = r.Routed && r.Age < max(v.Promise+v.Pace, listenAtLeast)
+		peerGone = v.Silence >= v.Promise && now-a.since >= v.Pace && !listens && r.Rival == nil
 		// A leader without a lease steps down, so even a group without addresses needs one.
 		wants = r.Here || r.MayAsk && r.helps(v) || r.Empty && v.Leading
 	)

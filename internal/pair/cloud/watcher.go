@@ -16,18 +16,22 @@ type Watcher struct {
 	Log  *slog.Logger
 	Now  func() time.Duration // as boottime.Now
 	Vote *pair.Vote
-	// Applies reports whether tiebreak cloud is in force, and the provider selects the machine for every address.
+	// Applies reports whether tiebreak cloud or routed is in force, and suits the way in which the addresses are delivered.
 	Applies func() bool
 	Role    func(group string) Role
 	// Changed is called when a group has lost or found its peer.
 	Changed func()
+	// Claims gets the groups for which this node stands in under tiebreak routed, after each step. It must not block.
+	Claims func(map[string]Claim)
 
-	// since has when each group that is apart was first seen so.
-	since map[string]time.Duration
+	began time.Duration
+	// apart has the groups that miss their peer.
+	apart map[string]absence
 }
 
 // Run gives leases until ctx ends.
 func (w *Watcher) Run(ctx context.Context) {
+	w.began = w.Now()
 	alarms := w.Vote.Alarms()
 	for {
 		select {
@@ -41,8 +45,10 @@ func (w *Watcher) Run(ctx context.Context) {
 
 // step runs one iteration. The next is due when the result delivers, which may be never.
 func (w *Watcher) step() (due <-chan time.Time) {
-	before := w.since
-	w.since = make(map[string]time.Duration)
+	before := w.apart
+	w.apart = make(map[string]absence)
+	claims := make(map[string]Claim)
+	defer w.Claims(claims)
 	if !w.Applies() {
 		return nil
 	}
@@ -51,26 +57,40 @@ func (w *Watcher) step() (due <-chan time.Time) {
 		if v.Voter == "" || !Apart(v) {
 			continue
 		}
-		since, known := before[id]
+		seen, known := before[id]
 		if !known {
-			since = now
+			seen = absenceAt(now, v)
 		}
-		w.since[id], due = since, time.After(v.Promise/stepsPerTimeout)
-		switch decide(v, w.Role(id), now-since) {
+		role := w.Role(id)
+		role.Age = now - w.began
+		seen = seen.step(now, v, role)
+		w.apart[id], due = seen, time.After(v.Promise/stepsPerTimeout)
+		switch decide(now, v, role, seen) {
 		case keep:
 			g.KeepOnLAN(now)
 		case take:
 			if g.TakeOnLAN(now) {
-				w.Log.Info("standing in for the peer; the cloud provider selects the machine that clients reach", "group", id)
+				w.logTake(id, role)
 			}
 		case yield:
 			g.YieldOnLAN()
 			w.Log.Warn("this node stops standing in", "group", id, "reason", "the peer has taken the addresses",
 				"hint", "repair the connection between the nodes")
 		}
+		if v := g.View(); role.Routed && v.OnLAN && !v.Backed {
+			claims[id] = seen.claim(v)
+		}
 	}
-	if len(w.since) != len(before) {
+	if len(w.apart) != len(before) {
 		w.Changed()
 	}
 	return due
+}
+
+func (w *Watcher) logTake(group string, r Role) {
+	if r.Routed {
+		w.Log.Info("standing in for the peer, which counts as dead", "group", group)
+		return
+	}
+	w.Log.Info("standing in for the peer; the cloud provider selects the machine that clients reach", "group", group)
 }

@@ -34,7 +34,7 @@ func (c *Config) link(name string) (vip.Link, error) {
 	case i < 0 || !links[i].Running:
 		return vip.Link{}, fmt.Errorf("interface %s %w", name, errDown)
 	case len(links[i].MAC) != 6 || links[i].NoARP:
-		return vip.Link{}, fmt.Errorf("interface %s does not use ARP", name)
+		return vip.Link{}, fmt.Errorf("interface %s %w", name, ErrNoARP)
 	}
 	return links[i], nil
 }

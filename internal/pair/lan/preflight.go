@@ -35,6 +35,9 @@ const (
 // ErrUndecided marks a preflight that could not be completed, and so says nothing about the LAN.
 var ErrUndecided = errors.New("the LAN cannot be tested now")
 
+// ErrNoARP marks an interface on which no neighbour can be asked, such as a tunnel.
+var ErrNoARP = errors.New("does not use ARP")
+
 // errUnheard marks the result that would let this node take the addresses from a live owner.
 var errUnheard = errors.New("IP protocol 112 does not pass between the nodes, nor does ARP; in a security group, allow that protocol between them")
 
@@ -45,7 +48,7 @@ type RoutedPeerError struct {
 }
 
 func (e RoutedPeerError) Error() string {
-	return fmt.Sprintf("the peer %s is behind a router, and does not hear this node's ARP on %s; such a pair needs a register", e.Peer, e.Link)
+	return fmt.Sprintf("the peer %s is behind a router, and does not hear this node's ARP on %s", e.Peer, e.Link)
 }
 
 // Is lets the error count as errUnheard.

@@ -78,6 +78,9 @@ func (p *process) run(ctx context.Context) error {
 		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: p.frames(), Register: registerClient{p}, IsCard: p.isCard},
 		PauseClock: p.clock.now, OpenCloud: p.openCloud,
 	}
+	if p.w.Hosting != nil {
+		env.RunHook = hostedHooks{p}
+	}
 	for {
 		d, err := daemon.Start(ctx, configfile.Settings{ConfigPath: p.ConfigPath, DataDir: p.Dir, Program: "test"}, env, nil)
 		if err != nil {

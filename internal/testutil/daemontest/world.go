@@ -51,6 +51,8 @@ type World struct {
 	LAN      *LAN
 	Register *Register
 	Cloud    *Cloud
+	// Hosting, if not nil, runs the hooks in place of real commands. Set it before the first machine starts.
+	Hosting *Hosting
 	// Loopbacks gives each machine the interface lo. Set it before the first machine starts.
 	Loopbacks bool
 	// Wiring, if not nil, replaces LAN. Set it before the first machine starts.

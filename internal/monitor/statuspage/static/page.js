@@ -86,7 +86,7 @@ function showTiebreak(st) {
 
 // inOutage reports whether an outage concerns an address. A problem names its address, or else its groups, or concerns all.
 function inOutage(a, group) {
-  const concerns = (p) => (p.address ? p.address === a.prefix.split("/")[0] : !p.groups || p.groups.includes(group));
+  const concerns = (p) => (p.address ? p.address === a.prefix?.split("/")[0] : !p.groups || p.groups.includes(group));
   return (latest.status.problems ?? []).some((p) => p.severity === "outage" && concerns(p));
 }
 
@@ -94,7 +94,7 @@ function inOutage(a, group) {
 function addressCard(addresses, server, note, rows, group) {
   const addressRow = (a) => {
     const [text, health] = a.problem ? [a.problem, "bad"] : server(a);
-    return row(el("code", {}, a.prefix), ...(health !== "bad" && inOutage(a, group) ? ["outage " + text, "bad"] : [text, health]));
+    return row(el("code", {}, a.prefix ?? a.instance), ...(health !== "bad" && inOutage(a, group) ? ["outage " + text, "bad"] : [text, health]));
   };
   return el("article", { class: "card" },
     el("ul", { class: "rows addresses" }, addresses?.map(addressRow) ?? row("No virtual address")),
@@ -110,9 +110,10 @@ function otherMaster(instance, st) {
 function groupCard(g, st) {
   const several = st.groups.length > 1;
   const server = (a) => otherMaster(a.instance, st) ??
-    (g.owner ? ["on " + g.owner + (a.state === "present" ? ", interface " + a.link : ""), ""] : [g.owner_unknown ? "no owner known" : "not served", "bad"]);
+    (g.owner ? [(a.prefix ? "on " : "master ") + g.owner + (a.state === "present" ? ", interface " + a.link : ""), ""] : [g.owner_unknown ? "no owner known" : a.prefix ? "not served" : "no master", "bad"]);
   const why = g.takeover ? `Last move: ${clock(g.takeover.at)}. Cause of that move: ${g.takeover.cause}` : g.why.replace(/^at /, "At ");
-  return addressCard(g.addresses, server, (several ? `Group ${g.name} · ` : "") + why, [
+  const subjects = g.addressless?.map((instance) => ({ instance })) ?? g.addresses;
+  return addressCard(subjects, server, (several ? `Group ${g.name} · ` : "") + why, [
     several && (g.nodes ?? []).map((n) => (n.eligible ? row("Priority of " + n.name, n.arithmetic ?? String(n.priority)) : n.unselected ? row(n.name, "not selected", "soft") : row(n.name, n.why, "warn"))),
   ], g.name);
 }

@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+// This file ends join and migrate when they have made a pair.
+
+// newPair is what join says about a pair that does not run yet.
+const newPair = `The two nodes form a pair, which survives the loss of either node if its tie-breaker passes
+its test (docs/pair.md). "raftvip status" shows the result.`
+
+// pairWithin limits how long join waits for a new pair to choose its tie-breaker. A LAN must fail its test three times.
+const pairWithin = time.Minute
+
+// reportPair says which tie-breaker the pair of a running daemon has. If wantsRouted gives a reason, it sets routed
+// first. No daemon does that, because the guarantee is weaker.
+func reportPair(ctx context.Context, g *globals, out, talk io.Writer, wantsRouted func(api.Tiebreak) (why string)) error {
+	fmt.Fprintln(talk, "waiting for the two nodes to test their tie-breaker; without a common LAN, that takes 20 s ...")
+	t, isPair := awaitTiebreak(ctx, g)
+	switch {
+	case !isPair:
+		return nil
+	case t == nil:
+		fmt.Fprintln(out, newPair)
+		return nil
+	}
+	if why := wantsRouted(*t); why != "" {
+		fmt.Fprintf(talk, "setting tiebreak routed, because %s ...\n", why)
+		t = new(api.Tiebreak)
+		if err := g.client().Call(ctx, api.PathTiebreakSet, api.TiebreakRequest{Setting: string(state.TiebreakRouted)}, t); err != nil {
+			return api.WithHint(fmt.Errorf("the pair has no failover yet: %w", err), "fix that, and run: raftvip tiebreak set routed")
+		}
+		fmt.Fprintln(out, "The pair fails over as keepalived does: a silent peer counts as dead, so a network split has two owners.\n"+
+			"A database needs a register on a third machine, which rules that out: raftvip tiebreak set ssh://USER@HOST (docs/registers.md)\n"+
+			"If the nodes are meant to share a LAN with an address on it, repair that, and run: raftvip tiebreak set lan")
+	}
+	fmt.Fprintln(out, tiebreakText(*t))
+	return nil
+}
+
+// awaitTiebreak returns nil if the pair has not chosen its tie-breaker in time.
+func awaitTiebreak(ctx context.Context, g *globals) (_ *api.Tiebreak, isPair bool) {
+	ctx, cancel := context.WithTimeout(ctx, pairWithin)
+	defer cancel()
+	for wait.Sleep(ctx, 100*time.Millisecond) == nil {
+		switch st, err := g.status(ctx); {
+		case err != nil: // the daemon may still be starting
+		case len(st.Nodes) > 2:
+			return nil, false
+		case st.Tiebreak != nil && !st.Tiebreak.Pending:
+			return st.Tiebreak, true
+		}
+	}
+	return nil, true
+}
+
+// routedAfterJoin is the choice of "join --now".
+func routedAfterJoin(t api.Tiebreak) (why string) {
+	if t.SuitsRouted {
+		return t.NoLAN
+	}
+	return ""
+}
