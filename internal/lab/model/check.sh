@@ -23,8 +23,8 @@ depth=${1:-} model=lease started=0 told=0 failed=0
 
 # check WANT NAME [-DMACRO...] checks one configuration. WANT is what is expected:
 # holds, overlap (two nodes answer), rebound (a freed voter is bound by an ordinary
-# append), unsafe (a pair has two owners, two leaders of a term, or loses a commit) or
-# reached (something that must be possible is).
+# append), unsafe (a pair has two owners, two leaders of a term, loses a commit, or
+# leaves the provider at the standby) or reached (something that must be possible is).
 check() {
 	want=$1 name=$2
 	shift 2
@@ -47,7 +47,7 @@ check() {
 		got=reached
 	elif grep 'assertion violated' pan.log | grep -q freed; then
 		got=rebound
-	elif [ $model = pair ]; then
+	elif [ $model = pair ] || [ $model = routed ]; then
 		got=unsafe
 	else
 		got=overlap
@@ -144,6 +144,14 @@ run reached '  the standby takes over' -DREACH
 for rule in LEASE_NOT_SHORTER NO_ADVERT_FIRST NO_WAIT_AFTER_ADVERT NO_WAIT_AFTER_CUT NO_LEASE_ENDED NO_FIRST_COME NO_RUNNING_LEASE NO_EVIDENCE \
 	NO_WAIT_AFTER_START TEST_IS_EVIDENCE NO_OPERATORS_WORD NO_SILENCE_FIRST; do
 	run overlap $rule -D$rule
+done
+
+# A pair that shares no LAN.
+model=routed
+run holds 'routed: all rules'
+run reached '  settles on the standby' -DREACH
+for rule in NO_YIELD NO_REPETITION NO_WAIT_FOR_HOOKS NO_DOUBT_OF_A_CLAIM NO_DOUBT_ON_DISK; do
+	run unsafe $rule -D$rule
 done
 model=lease
 

@@ -31,6 +31,7 @@ type options struct {
 	also                 []int
 	only                 string
 	pair, group, verbose bool
+	routed               bool
 	vrrp                 vrrpOptions
 }
 
@@ -46,6 +47,7 @@ func main() {
 	flag.IntVar(&o.faults, "faults", 100, "how many faults for each seed")
 	flag.StringVar(&o.only, "only", "", "do only the faults whose name contains this text, one at a time")
 	flag.BoolVar(&o.pair, "pair", false, "simulate two nodes instead; the seeds start in turn with the tie-breakers register, lan and owner")
+	flag.BoolVar(&o.routed, "routed", false, "with -pair: use the tie-breaker routed, and a hook that asks a provider")
 	flag.BoolVar(&o.group, "group", false, "simulate only Raft and the lease: with one group, with many groups, and with short logs")
 	flag.BoolVar(&o.verbose, "v", false, "print the faults, who answers, and the nodes' logs")
 	flag.BoolVar(&o.vrrp.on, "vrrp", false, "compare a pair with two VRRP routers, in all sequences of one and two events and in longer ones")
@@ -74,6 +76,9 @@ func run(ctx context.Context, o options) error {
 	if o.pair && o.only != "" {
 		return errors.New("-only does not work with -pair")
 	}
+	if o.routed && !o.pair {
+		return errors.New("-routed needs -pair")
+	}
 	if o.group && (o.pair || o.only != "") {
 		return errors.New("-group does not work with -pair or -only")
 	}
@@ -84,7 +89,7 @@ func run(ctx context.Context, o options) error {
 	if o.vrrp.on {
 		return compareWithVRRP(ctx, o.vrrp, o.verbose)
 	}
-	pkg, mode := "./internal/lab/cmd/sim", fmt.Sprintf("-pair=%t -only=%q", o.pair, o.only)
+	pkg, mode := "./internal/lab/cmd/sim", fmt.Sprintf("-pair=%t -routed=%t -only=%q", o.pair, o.routed, o.only)
 	if o.group {
 		pkg, mode = "./cluster/group", "-group"
 	}
@@ -151,7 +156,7 @@ func build(ctx context.Context, pkg, name string) (string, error) {
 
 // simulate runs a seed in a process of its own, as what libraries cache would differ in a second run.
 func simulate(ctx context.Context, program string, seed int, o options) ([]byte, error) {
-	args := []string{"-test.run=^TestNodes$", fmt.Sprint("-pair=", o.pair), fmt.Sprint("-trace=", o.verbose), "-only=" + o.only}
+	args := []string{"-test.run=^TestNodes$", fmt.Sprint("-pair=", o.pair), fmt.Sprint("-routed=", o.routed), fmt.Sprint("-trace=", o.verbose), "-only=" + o.only}
 	if o.group {
 		args = []string{"-test.run=^TestSeed$"}
 	}

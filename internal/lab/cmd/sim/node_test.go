@@ -39,9 +39,13 @@ type node struct {
 func (n *node) file() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "raft {\n heartbeat_timeout %v\n ownership %s\n peers %s\n}\n", heartbeat, n.w.ownership, strings.Join(n.w.peers, " "))
+	hook := ""
+	if n.w.Hosting != nil {
+		hook = daemontest.MoveHook + "\n"
+	}
 	for i, priority := range n.priorities {
 		fmt.Fprintf(&text, "vrrp_instance V%d {\n interface %s\n virtual_router_id %[1]d\n priority %[3]d\n virtual_ipaddress {\n %v/24\n }\n"+
-			" track_interface {\n uplink weight -%d\n backend\n }\n}\n", i+1, daemontest.Link, priority, vips[i], uplinkWeight)
+			" track_interface {\n uplink weight -%d\n backend\n }\n%s}\n", i+1, daemontest.Link, priority, vips[i], uplinkWeight, hook)
 	}
 	return text.String()
 }

@@ -108,7 +108,11 @@ func newPair(dir string) *world {
 }
 
 func (w *world) setTiebreak() {
-	insist(w.nodes[0], api.PathTiebreakSet, api.TiebreakRequest{Setting: settings[*seed%3]})
+	setting := settings[*seed%3]
+	if *asRouted {
+		setting = string(state.TiebreakRouted)
+	}
+	insist(w.nodes[0], api.PathTiebreakSet, api.TiebreakRequest{Setting: setting})
 }
 
 func (w *world) mode() state.TiebreakMode { return w.nodes[0].Node().State().Tiebreak.Mode }

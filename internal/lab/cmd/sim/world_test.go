@@ -30,6 +30,7 @@ var (
 	howMany   = flag.Int("faults", 100, "how many faults")
 	only      = flag.String("only", "", "part of the names of the faults to do")
 	asPair    = flag.Bool("pair", false, "simulate a pair")
+	asRouted  = flag.Bool("routed", false, "with -pair: use tiebreak routed")
 	showTrace = flag.Bool("trace", false, "print the trace")
 )
 
@@ -92,6 +93,8 @@ func TestNodes(t *testing.T) {
 		for w.settle(); w.step < *howMany; w.settle() {
 			hung.Reset(roundWithin)
 			switch plain, hidden, disks := selected(faults), selected(hiddenFaults, soleFaults), selected(diskRounds); {
+			case *asRouted:
+				w.routedRound()
 			case *asPair:
 				w.pairRound()
 			case len(disks) > 0 && (len(plain)+len(hidden) == 0 || w.r.IntN(diskShare) == 0):
@@ -115,6 +118,9 @@ func newWorld(dir string, nodes int, witness bool) *world {
 	w := &world{r: rand.New(rand.NewPCG(*seed, 1)), dir: dir, ownership: "separate", trace: fnv.New64a()}
 	w.World = daemontest.NewWorld(w, dir, rand.New(rand.NewPCG(*seed, 2)), w)
 	w.Net.SetUsualWeather(fairWeather)
+	if *asRouted {
+		w.Hosting = new(daemontest.Hosting)
+	}
 	hookDisks(w.useDisk)
 	for i := 1; i <= nodes; i++ {
 		w.addNode(witness && i == nodes)
