@@ -1,7 +1,7 @@
 package compat
 
 // kindsOfCluster are those of testdata/written/record.sh, in the order in which releases have added them.
-var kindsOfCluster = []string{"voters", "lan", "register", "service", "settings", "cloud", "page"}
+var kindsOfCluster = []string{"voters", "lan", "register", "service", "settings", "cloud", "page", "routed"}
 
 // recordedKinds says how many of those kinds were recorded with each release.
 var recordedKinds = map[string]int{

@@ -71,7 +71,9 @@ func (b *bench) cloudSteps() (steps []step) {
 			if theirs := daemon == "keepalived"; !theirs || len(b.adverts) > 0 {
 				steps = append(steps, step{
 					section: "cloud", name: daemon + " behind a slow provider", theirs: theirs, takes: time.Duration(len(b.rep.Cloud)) * (cloudWatch + providerDelay),
-					run: func(ctx context.Context) error { return b.inCloud(ctx, daemon) },
+					run: func(ctx context.Context) error {
+						return b.behindProvider(ctx, daemon, providerDelay, func(s cloudSite) error { return b.inCloud(ctx, s) })
+					},
 				})
 			}
 		}
@@ -86,28 +88,33 @@ type cloudSite struct {
 	daemon   string
 }
 
-func (b *bench) inCloud(ctx context.Context, daemon string) (err error) {
+// behindProvider boots two machines, whose provider takes that long for a move.
+func (b *bench) behindProvider(ctx context.Context, daemon string, delay time.Duration, run func(cloudSite) error) (err error) {
 	lab, err := netlab.New(ctx, netlab.Options{Nodes: 2})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, lab.Close()) }()
 	s := cloudSite{daemon: daemon}
-	if s.Cloud, err = e2e.StartCloud(ctx, lab, e2e.CloudOptions{Provider: "aws", VIP: serviceVIP, Delay: providerDelay, Bits: 24}); err != nil {
+	if s.Cloud, err = e2e.StartCloud(ctx, lab, e2e.CloudOptions{Provider: "aws", VIP: serviceVIP, Delay: delay, Bits: 24}); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
 	if s.machines, err = e2e.Boot(ctx, lab, b.binary, "deploy/raftvip.service"); err != nil {
 		return err
 	}
-	if daemon == "raftvip" {
+	return run(s)
+}
+
+func (b *bench) inCloud(ctx context.Context, s cloudSite) (err error) {
+	if s.daemon == "raftvip" {
 		err = s.startRaftvip(ctx, b.binary)
 	} else {
-		err = s.startKeepalived(ctx)
+		err = s.startKeepalived(ctx, keepalivedInCloud)
 	}
 	for _, e := range b.rep.Cloud {
-		if err == nil && (daemon == "raftvip" || !e.onlyOurs) {
-			b.plan.note("%s: %s", daemon, e.Event)
+		if err == nil && (s.daemon == "raftvip" || !e.onlyOurs) {
+			b.plan.note("%s: %s", s.daemon, e.Event)
 			err = s.try(ctx, e)
 		}
 		b.plan.advance(cloudWatch + providerDelay)
@@ -123,7 +130,12 @@ func (s cloudSite) startRaftvip(ctx context.Context, binary string) error {
 	if err != nil {
 		return err
 	}
-	printed, err := s.machines[0].Must(ctx, "raftvip init --cloud aws --service haproxy --now --vip "+s.VIP.String())
+	return s.found(ctx, "--cloud aws --service haproxy --vip "+s.VIP.String())
+}
+
+// found makes a pair, with further flags for init.
+func (s cloudSite) found(ctx context.Context, flags string) error {
+	printed, err := s.machines[0].Must(ctx, "raftvip init --now "+flags)
 	if err != nil {
 		return err
 	}
@@ -134,11 +146,13 @@ func (s cloudSite) startRaftvip(ctx context.Context, binary string) error {
 	return err
 }
 
+const takeHook = "/usr/local/bin/take"
+
 // startKeepalived gives both machines the address on lo, and a hook that calls the API.
-func (s cloudSite) startKeepalived(ctx context.Context) error {
+func (s cloudSite) startKeepalived(ctx context.Context, k byKeepalived) error {
 	for i, m := range s.machines {
-		file := keepalivedInCloud.file(s.machines, i, "notify_master /usr/local/bin/take")
-		err := errors.Join(e2e.StartHAProxy(ctx, m), m.WriteFile("/usr/local/bin/take", s.Hook(m.Host), 0o755), m.WriteFile("/etc/keepalived/keepalived.conf", file, 0o644))
+		file := k.file(s.machines, i, "notify_master "+takeHook)
+		err := errors.Join(e2e.StartHAProxy(ctx, m), m.WriteFile(takeHook, s.Hook(m.Host), 0o755), m.WriteFile("/etc/keepalived/keepalived.conf", file, 0o644))
 		if err == nil {
 			_, err = m.Must(ctx, fmt.Sprintf("ip address add %v dev lo && systemctl restart keepalived", s.VIP))
 		}

@@ -52,6 +52,7 @@ func (b *bench) manualSteps() (out []step, err error) {
 	out = append(out, b.restartSteps()...)
 	out = append(out, withTrials(b.n/3).pacemakerSteps()...)
 	out = append(out, b.cloudSteps()...)
+	out = append(out, b.routedSteps()...)
 
 	for _, tiebreak := range []string{"lan", ""} {
 		for _, p := range b.builds(0) {

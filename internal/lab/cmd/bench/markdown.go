@@ -109,6 +109,7 @@ no processor stood still for longer than %s ms; "all" has every trial. docs/dev/
 	r.Interfaces.write(w)
 	r.Tables.write(w)
 	r.Cloud.write(w)
+	r.Routed.write(w)
 	r.writeElections(w)
 	r.writeNetwork(w)
 	r.writeAddresses(w)

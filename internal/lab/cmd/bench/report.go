@@ -32,6 +32,7 @@ type report struct {
 	Interfaces  interfaceResults  `json:"interfaces,omitempty"`
 	Tables      tablesResults     `json:"tables,omitempty"`
 	Cloud       cloudResults      `json:"cloud,omitempty"`
+	Routed      routedGaps        `json:"routed,omitzero"`
 
 	Gaps      []gap            `json:"gaps,omitempty"`
 	Elections []election       `json:"elections,omitempty"`

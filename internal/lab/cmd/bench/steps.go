@@ -137,6 +137,9 @@ func (b *bench) steps() ([]step, error) {
 	if b.has("cloud") {
 		add(b.cloudSteps()...)
 	}
+	if b.has(routedSection) {
+		add(b.routedSteps()...)
+	}
 	if b.has("elections") {
 		add(b.moreElections(b.elections, sofar))
 	}
