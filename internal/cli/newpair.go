@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -20,7 +21,8 @@ its test (docs/pair.md). "raftvip status" shows the result.`
 // pairWithin limits how long join waits for a new pair to choose its tie-breaker. A LAN must fail its test three times.
 const pairWithin = time.Minute
 
-// reportPair says which tie-breaker the pair of a running daemon has. If wantsRouted gives a reason, it sets routed
+// reportPair says which tie-breaker the pair of a running daemon has, and ends with the verdict of status.
+// If wantsRouted gives a reason, it sets routed
 // first. No daemon does that, because the guarantee is weaker.
 func reportPair(ctx context.Context, g *globals, out, talk io.Writer, wantsRouted func(api.Tiebreak) (why string)) error {
 	fmt.Fprintln(talk, "waiting for the two nodes to test their tie-breaker; without a common LAN, that takes 20 s ...")
@@ -42,8 +44,35 @@ func reportPair(ctx context.Context, g *globals, out, talk io.Writer, wantsRoute
 			"A database needs a register on a third machine, which rules that out: raftvip tiebreak set ssh://USER@HOST (docs/registers.md)\n"+
 			"If the nodes are meant to share a LAN with an address on it, repair that, and run: raftvip tiebreak set lan")
 	}
-	fmt.Fprintln(out, tiebreakText(*t))
+	st, err := awaitHealth(ctx, g, settlesWithin)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "tiebreak  %s\npromise   %s\n%s\n", tiebreakSetting(t), promiseNow(t, st.Health.State == api.Healthy), verdictText(st))
 	return nil
+}
+
+// A change needs newsWithin to reach both nodes' status, and a new node settlesWithin until its checks have results.
+const newsWithin, settlesWithin = 2 * time.Second, 5 * time.Second
+
+// awaitHealth returns the first healthy status, or the last one within that time.
+func awaitHealth(ctx context.Context, g *globals, within time.Duration) (api.Status, error) {
+	for end := time.Now().Add(within); ; {
+		st, err := g.status(ctx)
+		if err != nil || st.Health.State == api.Healthy || time.Now().After(end) {
+			return st, err
+		}
+		if err := wait.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return st, err
+		}
+	}
+}
+
+// verdictText is what status prints above its table.
+func verdictText(st api.Status) string {
+	var b strings.Builder
+	printProblems(&b, st, false)
+	return strings.TrimSuffix(b.String(), "\n")
 }
 
 // awaitTiebreak returns nil if the pair has not chosen its tie-breaker in time.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -26,7 +27,7 @@ func tiebreakShowCommand(g *globals) *cobra.Command {
 		Short: "Test the tie-breaker from both nodes, and show who holds the third vote",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return call(cmd, g, api.PathTiebreak, struct{}{}, tiebreakText)
+			return call(cmd, g, api.PathTiebreak, struct{}{}, g.tiebreakBesideStatus(cmd.Context()))
 		},
 	}
 	g.jsonFlag(c)
@@ -75,7 +76,7 @@ Without a register:
 			if err != nil {
 				return err
 			}
-			return call(cmd, g, api.PathTiebreakSet, api.TiebreakRequest{Setting: t.String()}, tiebreakText)
+			return call(cmd, g, api.PathTiebreakSet, api.TiebreakRequest{Setting: t.String()}, g.tiebreakBesideStatus(cmd.Context()))
 		},
 	}
 	c.Flags().StringVar(&hostKey, "host-key", "", "trust the ssh server without asking if its key has this `FINGERPRINT`, such as SHA256:...")
@@ -88,14 +89,18 @@ func printTiebreak(w io.Writer, t *api.Tiebreak, healthy bool) {
 	if t == nil {
 		return
 	}
-	setting := t.Setting
-	if t.Setting == "lan" && t.Gateway != "" {
-		setting += " (gateway " + t.Gateway + ")"
-	}
+	setting := tiebreakSetting(t)
 	if len(t.Nodes) > 0 {
 		setting += ", " + cmp.Or(t.Holder, "neither node") + " holds the third vote"
 	}
 	fmt.Fprintf(w, "tiebreak  %s\npromise   %s\n", setting, promiseNow(t, healthy))
+}
+
+func tiebreakSetting(t *api.Tiebreak) string {
+	if t.Setting == "lan" && t.Gateway != "" {
+		return "lan (gateway " + t.Gateway + ")"
+	}
+	return t.Setting
 }
 
 // promiseNow states the tie-breaker's promise as a fact only while the pair could keep it.
@@ -110,9 +115,23 @@ func promiseNow(t *api.Tiebreak, healthy bool) string {
 	return t.Promise
 }
 
-func tiebreakText(t api.Tiebreak) string {
+// tiebreakBesideStatus returns a tiebreakText that promises no more than status does.
+func (g *globals) tiebreakBesideStatus(ctx context.Context) func(api.Tiebreak) string {
+	return func(t api.Tiebreak) string {
+		if !t.Ready {
+			return tiebreakText(t, false)
+		}
+		st, err := awaitHealth(ctx, g, newsWithin)
+		if err == nil && st.Health.State != api.Healthy {
+			return tiebreakText(t, false) + "\n" + verdictText(st)
+		}
+		return tiebreakText(t, err == nil) // without a status, the promise keeps its condition
+	}
+}
+
+func tiebreakText(t api.Tiebreak, healthy bool) string {
 	var b strings.Builder
-	printTiebreak(&b, &t, t.Ready)
+	printTiebreak(&b, &t, healthy)
 	if !t.Ready && len(t.Problems) == 0 {
 		b.WriteString("This cluster is not a pair. The setting applies when it has exactly two nodes.\n")
 	}

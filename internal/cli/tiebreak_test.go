@@ -20,6 +20,7 @@ func TestPromiseIsMadeOnlyWhileThePairCanKeepIt(t *testing.T) {
 		promises("status --verbose", "survives the loss of either node")
 		s.run(s.n2, "drain n1")
 		promises("status --verbose", "a healthy pair survives")
+		promises("tiebreak show", "a healthy pair survives")
 		s.n1.PowerOff()
 		s.after("n1 loses power")
 		promises("status --verbose", "n1 is missing, so the pair survives no further loss")
