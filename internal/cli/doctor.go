@@ -153,8 +153,8 @@ func printReport(w io.Writer, r doctor.Report, asJSON, all bool) error {
 	var advice []string
 	for _, result := range []doctor.Result{doctor.Fail, doctor.Warn, doctor.OK} {
 		for _, f := range r.Findings {
-			unverified := f.Check == doctor.CheckPort && f.Do != ""
-			shown := all || result != doctor.OK || unverified
+			isOffer := (f.Check == doctor.CheckPort || f.Check == doctor.CheckService) && f.Do != ""
+			shown := all || result != doctor.OK || isOffer
 			if f.Result != result || !shown {
 				continue
 			}

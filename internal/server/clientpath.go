@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -63,6 +64,20 @@ func (srv *Server) misboundSocket() (service.Port, bool) {
 		return service.Port{}, false
 	}
 	return clientpath.OffVirtual(srv.Services.Listening(), srv.File.Config(), srv.Node.Known())
+}
+
+// addOffers suggests tracking a service that only a check watches.
+func (srv *Server) addOffers(ctx context.Context, r *doctor.Report) {
+	if srv.Services == nil {
+		return
+	}
+	runs := func(name string) bool {
+		u, err := srv.Services.Manager.Show(ctx, name)
+		return err == nil && u.Runs() // without systemd, nothing can be tracked
+	}
+	for _, o := range service.Offers(srv.File.Config(), srv.trackedServices(), runs) {
+		r.Add(doctor.Finding{Check: doctor.CheckService, Node: r.Node, Result: doctor.OK, Seen: o.Gain, Do: "if you want that, run: " + o.Command})
+	}
 }
 
 // addUntracked is only for doctor, because a router tracks nothing on purpose.

@@ -46,6 +46,7 @@ func (srv *Server) addStatus(ctx context.Context, r *doctor.Report) {
 	addHeartbeatFindings(r, st.Nodes)
 	addPortFindings(r, st.Nodes)
 	srv.addUntracked(r)
+	srv.addOffers(ctx, r)
 	srv.addCardRisks(r)
 	AddProblems(r, st)
 }

@@ -103,7 +103,7 @@ func (srv *Server) trackedServices() (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// serviceCaveats names the tracked services and the checks whose state says little.
+// serviceCaveats names the tracked services and the checks whose state says little, and the services that a boot leaves stopped.
 func (srv *Server) serviceCaveats(ctx context.Context) (out []doctor.Problem) {
 	names := srv.trackedServices()
 	for _, name := range names {
@@ -112,6 +112,11 @@ func (srv *Server) serviceCaveats(ctx context.Context) (out []doctor.Problem) {
 		}
 	}
 	file := srv.File.Config()
+	for _, name := range names {
+		if u, err := srv.Services.Manager.Show(ctx, name); err == nil && u.SkipsBoot() && !service.HookControls(file, name) { // Caveat reports err
+			out = append(out, doctor.Problem{Seen: "service " + name + " will not start at the next boot", Do: "on that node, run: systemctl enable " + name})
+		}
+	}
 	for _, s := range file.Scripts {
 		ip, named := s.NamedAddress(func(ip netip.Addr) bool { return placement.IsVirtual(ip, file, srv.Node.Known()) })
 		if named && file.Tracks(s) {

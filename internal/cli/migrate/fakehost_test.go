@@ -46,7 +46,7 @@ type fakeHost struct {
 	t    *testing.T
 	root string
 
-	old, own fakeUnit
+	old, own, haproxy fakeUnit
 	// loaded is keepalived's drop-in as of the last daemon-reload.
 	loaded string
 	// checkOnly is true while keepalived runs with --check.
@@ -167,8 +167,11 @@ func (h *fakeHost) step(words ...string) error {
 
 func (h *fakeHost) systemctl(_ context.Context, args ...string) (string, error) {
 	verb, u := args[0], &h.old
-	if args[len(args)-1] == ownUnit {
+	switch args[len(args)-1] {
+	case ownUnit:
 		u = &h.own
+	case "haproxy.service":
+		u = &h.haproxy
 	}
 	if verb == "show" {
 		return h.property(u, args[3]), nil

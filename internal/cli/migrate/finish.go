@@ -9,6 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
+	units "github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -151,7 +152,23 @@ func (m *Migration) conclude(ctx context.Context, complete bool) error {
 	if cloud := m.Host.Platform(); reliesOnLAN(m.file) && suitsDriver(m.file, cloud) {
 		fmt.Fprintf(m.Out, "To let the provider's API move the addresses, follow %s, and run: raftvip set --cloud %s\n", cloud.Page(), cloud.Driver())
 	}
+	m.offerTracking(ctx, c.Status)
 	return nil
+}
+
+// offerTracking suggests tracking a service that only a check watches.
+func (m *Migration) offerTracking(ctx context.Context, st api.Status) {
+	var tracked []string
+	for _, s := range self(st).Services {
+		tracked = append(tracked, s.Name)
+	}
+	runs := func(name string) bool {
+		state, err := m.property(ctx, name+".service", "ActiveState")
+		return err == nil && state == "active" // the migration has succeeded in any case
+	}
+	for _, o := range units.Offers(m.file, tracked, runs) {
+		fmt.Fprintf(m.Out, "note: %s; if you want that, run: %s\n", o.Gain, o.Command)
+	}
 }
 
 // invite prints the command for the next machine.

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -298,5 +299,16 @@ func TestKeepalivedReturnsIfThisNodeNeverEntersTheCluster(t *testing.T) {
 		wantError(t, h.run(next), "raftvip node remove")
 		wantText(t, h.talk.String(), "going back to keepalived.service, because this node has not entered the cluster")
 		h.wantKeepalived()
+	})
+}
+
+func TestCompleteMigrationOffersToTrackTheCheckedService(t *testing.T) {
+	pgrep := filepath.Join(t.TempDir(), "pgrep")
+	testutil.Must(t, os.Symlink("/bin/true", pgrep))
+	file := "vrrp_script alive {\nscript \"" + pgrep + " -x haproxy\"\n}\n" + strings.Replace(instance, "lo\n", "lo\ntrack_script { alive }\n", 1)
+	onBackup(t, "pgrep", file, func(t *testing.T, h *fakeHost) {
+		h.haproxy.active = true
+		testutil.Must(t, h.run(joining))
+		wantText(t, h.out.String(), "downloads finish; if you want that, run: raftvip service track haproxy")
 	})
 }

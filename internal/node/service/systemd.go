@@ -24,10 +24,12 @@ var ErrNoSystemd = errors.New("this machine does not run systemd")
 // Systemd is the real Manager.
 type Systemd struct{}
 
-func trackingUnit(name string) string { return "raftvip-track@" + name + ".service" }
+const trackingPrefix = "raftvip-track@"
+
+func trackingUnit(name string) string { return trackingPrefix + name + ".service" }
 
 const shownProperties = "--property=LoadState,ActiveState,SubState,Result,Job,MainPID,NRestarts,ControlGroup," +
-	"Type,RestartMode,UnitFileState,RemainAfterExit,TriggeredBy,ExecStart,ExecReload,PIDFile,NotifyAccess,Wants"
+	"Type,RestartMode,UnitFileState,RemainAfterExit,TriggeredBy,ExecStart,ExecReload,PIDFile,NotifyAccess,Wants,WantedBy,RequiredBy"
 
 // Show implements Manager.
 func (Systemd) Show(ctx context.Context, name string) (Unit, error) {
@@ -79,6 +81,8 @@ func parseUnit(out string) (u Unit, job, cgroup string) {
 			u.ReloadCommands += strings.Count(value, "{ path=")
 		case "Wants":
 			u.Wants = systemctl.Words(value)
+		case "WantedBy", "RequiredBy":
+			u.WantedBy = append(u.WantedBy, systemctl.Words(value)...)
 		default:
 			if to := texts[key]; to != nil {
 				*to = value

@@ -31,12 +31,16 @@ type UnitFile struct {
 	Socket string
 	// Conmon is set if Podman reports the unit as ready when its container has started.
 	Conmon bool
-	Wants  []string
+	// WantedBy includes the units that require this one.
+	Wants, WantedBy []string
 	// PIDFile and NotifyAccess say how another process can become the main one.
 	PIDFile, NotifyAccess string
 	// ReloadCommands counts the lines of ExecReload.
 	ReloadCommands int
 }
+
+// Runs reports whether the unit is active.
+func (u Unit) Runs() bool { return u.active() }
 
 // Absent reports whether the machine has no such service.
 func (u Unit) Absent() bool { return u.LoadState == "not-found" && !u.active() }

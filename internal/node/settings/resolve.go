@@ -104,11 +104,14 @@ const proxyDrain = stopbudget.Drain
 // proxyUnit matches the services of HAProxy, HAProxy Enterprise and nginx.
 var proxyUnit = regexp.MustCompile(`^(haproxy|nginx|hapee-[0-9.]+-lb)(@.+)?$`)
 
+// IsProxy reports whether the connections of a tracked service drain by default.
+func IsProxy(service string) bool { return proxyUnit.MatchString(service) }
+
 // Drain returns how long the connections to an address drain after a planned move. in is its instance in the file, or
 // empty, and services are those of its group. Any service other than a proxy may be a single writer, whose sessions must end.
 func (n Node) Drain(in *config.Instance, by config.Delivery, services []string) Value[time.Duration] {
 	var fallback time.Duration
-	onlyProxies := len(services) > 0 && !slices.ContainsFunc(services, func(name string) bool { return !proxyUnit.MatchString(name) })
+	onlyProxies := len(services) > 0 && !slices.ContainsFunc(services, func(name string) bool { return !IsProxy(name) })
 	if selectsWriter := n.Cluster.Require != ""; n.Cluster.DrainProxies && onlyProxies && !selectsWriter {
 		fallback = proxyDrain
 	}

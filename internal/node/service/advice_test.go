@@ -1,0 +1,66 @@
+package service
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/testutil"
+)
+
+func TestWhenTrackingIsOffered(t *testing.T) {
+	starter := filepath.Join(t.TempDir(), "hook")
+	testutil.Must(t, os.WriteFile(starter, []byte("#!/bin/sh\nUNIT=haproxy\nsystemctl start $UNIT\n"), 0o755))
+	script := func(line string) string { return "vrrp_script alive {\nscript \"" + line + "\"\n}\n" }
+	const tracks = "track_script { alive }\n"
+	for name, tt := range map[string]struct {
+		check, lines string
+		tracked      []string
+		want         string
+	}{
+		"pgrep":                        {check: script("/usr/bin/pgrep -x haproxy"), lines: tracks, want: "haproxy"},
+		"killall":                      {check: script("killall -0 nginx"), lines: tracks, want: "nginx"},
+		"systemctl":                    {check: script("systemctl is-active --quiet redis-server.service"), lines: tracks, want: "redis-server"},
+		"a tracked process":            {check: "vrrp_track_process p {\nprocess haproxy\n}\n", lines: "track_process { p }\n", want: "haproxy"},
+		"a hook that only reports":     {check: script("pidof haproxy"), lines: tracks + "notify_master /bin/true\n", want: "haproxy"},
+		"an unused script":             {check: script("pidof haproxy")},
+		"a request":                    {check: script("curl -f http://127.0.0.1/haproxy"), lines: tracks},
+		"no such service":              {check: script("pidof java"), lines: tracks},
+		"it is tracked":                {check: script("pidof haproxy"), lines: tracks, tracked: []string{"haproxy"}},
+		"a hook starts it":             {check: script("pidof haproxy"), lines: tracks + "notify_master " + starter + "\n"},
+		"a shell runs that hook":       {check: script("pidof haproxy"), lines: tracks + "notify \"/bin/sh " + starter + "\"\n"},
+		"a hook that cannot be read":   {check: script("pidof haproxy"), lines: tracks + "notify_backup /nonexistent/hook\n"},
+		"a hook may promote a replica": {check: script("pidof redis-server"), lines: tracks + "notify_master /bin/true\n"},
+	} {
+		file, problems := config.LoadBytes("x", []byte(tt.check+"vrrp_instance V {\nvirtual_ipaddress { 192.0.2.10/24 }\n"+tt.lines+"}\n"), config.Options{HostName: "lb1"})
+		if file == nil {
+			t.Fatal(name, problems)
+		}
+		var got []string
+		for _, o := range Offers(file, tt.tracked, func(unit string) bool { return unit != "java" }) {
+			got = append(got, strings.TrimPrefix(o.Command, "raftvip service track "))
+		}
+		if !slices.Equal(got, strings.Fields(tt.want)) {
+			t.Errorf("%s: the offers are %q, want %q", name, got, tt.want)
+		}
+	}
+}
+
+func TestWhichUnitSkipsTheBoot(t *testing.T) {
+	for properties, want := range map[string]bool{
+		"UnitFileState=enabled WantedBy=multi-user.target":              false,
+		"UnitFileState=disabled":                                        true,
+		"UnitFileState=disabled WantedBy=raftvip-track@haproxy.service": true,
+		"UnitFileState=disabled WantedBy=app.target":                    false,
+		"UnitFileState=disabled RequiredBy=app.service":                 false,
+		"UnitFileState=disabled TriggeredBy=haproxy.socket":             false,
+		"UnitFileState=generated":                                       false,
+	} {
+		if got := shown(properties, "").SkipsBoot(); got != want {
+			t.Errorf("%s: got %v, want %v", properties, got, want)
+		}
+	}
+}
