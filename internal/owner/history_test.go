@@ -89,7 +89,8 @@ func TestHistoryEntryExplainsAMove(t *testing.T) {
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "requested with raftvip transfer"}, up-60*time.Second
 		}), "lb1", "lease regained: no other node took over in the meantime (the lease has ended)", 500 * ms, 500 * ms},
 		{"undrained in the term that was handed over to it", with(members(moved(9, "lb2", "lb1"), moved(9, "lb1", "")), func(in *takeover) {
-			in.before, in.heard, in.stopped = period{id: "id1", term: 9, last: up - 3*time.Second}, heard("id2", 8, 60*time.Second), "lb1 is drained; no other node is eligible"
+			in.before, in.heard = period{id: "id1", term: 9, last: up - 3*time.Second}, heard("id2", 8, 60*time.Second)
+			in.stopped = "lb1 is drained; no other node is eligible"
 			in.release, in.releasedAt = group.Release{Term: 8, From: "id2", To: "id1", Reason: "requested with raftvip transfer"}, up-60*time.Second
 		}), "", "owns again: the group had no owner since this node stopped owning it (lb1 is drained; no other node is eligible)",
 			3 * time.Second, 3 * time.Second},
@@ -151,7 +152,8 @@ func TestStandInAfterItsOwnPauseStatesOnlyAnUpperBound(t *testing.T) {
 func TestHistoryEntryExplainsAQuorumLoss(t *testing.T) {
 	got := takeover{
 		state: members(moved(7, "", "lb3")), group: "default", self: "id1", term: 9, took: time.Minute, arrived: time.Minute,
-		before: period{id: "id3", term: 7, last: 20 * time.Second}, loss: QuorumLoss{Since: 20 * time.Second, Until: 59 * time.Second, Missing: []string{"lb3", "lb2"}},
+		before:  period{id: "id3", term: 7, last: 20 * time.Second},
+		loss:    QuorumLoss{Since: 20 * time.Second, Until: 59 * time.Second, Missing: []string{"lb3", "lb2"}},
 		release: group.Release{Term: 8, From: "id2", To: "id1", Reason: "lb2 is a witness"}, releasedAt: time.Minute - ms,
 	}.summarize()
 	want := "quorum is back after 39s: lb3 and lb2 had been unreachable; handed over by lb2, which led without owning: lb2 is a witness"
@@ -204,7 +206,8 @@ func TestPreviousOwnerIsFoundAmongPastLeaders(t *testing.T) {
 		{"the one before owned", members(moved(7, "", "lb3")), period{}, period{id: "id3", term: 7, last: 5 * time.Second}},
 		{"known from before", members(), period{id: "id1", term: 6, last: time.Second}, period{id: "id1", term: 6, last: time.Second}},
 		{"heard again", members(moved(8, "", "lb2")), period{id: "id2", term: 8, last: 3 * time.Second}, period{id: "id2", term: 8, last: 9 * time.Second}},
-		{"own and newer", members(moved(8, "", "lb2"), moved(9, "lb2", "lb1")), period{id: "id1", term: 9, last: 4 * time.Second}, period{id: "id1", term: 9, last: 4 * time.Second}},
+		{"own and newer", members(moved(8, "", "lb2"), moved(9, "lb2", "lb1")),
+			period{id: "id1", term: 9, last: 4 * time.Second}, period{id: "id1", term: 9, last: 4 * time.Second}},
 	} {
 		if got := heardOwner(tt.known, tt.s, "default", heard, nobody); got != tt.want {
 			t.Errorf("%s: got %+v, want %+v", tt.name, got, tt.want)
