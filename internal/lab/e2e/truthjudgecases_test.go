@@ -89,8 +89,9 @@ func TestManualListsEveryExcuseOfTheJudge(t *testing.T) {
 	for name, spots := range map[string][]blindSpot{"docs/monitoring.md": blindSpots, "docs/known-issues.md": omissions} {
 		page := string(get[[]byte](t)(os.ReadFile(filepath.Join(repository, name))))
 		for _, spot := range spots {
-			if !strings.Contains(page, "| "+string(spot)+" |") {
-				t.Errorf("%s has no row for %q", name, spot)
+			isRow, isEntry := strings.Contains(page, "| "+string(spot)+" |"), strings.Contains(page, "- **"+string(spot)+".**")
+			if !isRow && !isEntry {
+				t.Errorf("%s has no entry for %q", name, spot)
 			}
 		}
 	}
