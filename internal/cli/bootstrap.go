@@ -274,7 +274,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	}
 	follow.print(out, c)
 	printLines(out, "virtual address ", spoken)
-	if !placement.HasWork(instances) && len(spoken) == 0 {
+	if !config.HasWork(instances) && len(spoken) == 0 {
 		fmt.Fprintln(out, "no virtual address yet; add one with: raftvip vip add 192.0.2.10/24@eth0")
 	}
 	join := server.JoinCommand(id.Chosen, token.Text())

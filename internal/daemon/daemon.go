@@ -168,7 +168,7 @@ func (d *Daemon) openObservers() {
 		Snapshots: &d.snapshots, Inputs: &d.inputs, OpenCloud: d.env.OpenCloud, RunHook: d.env.RunHook, Pair: d.tiebreak,
 	})
 	if d.tiebreak != nil {
-		d.tiebreak.Observe(d.observers.Announcers, d.observers.Hooks.Stage)
+		d.tiebreak.Observe(d.observers.Announcers, d.observers.HookProgress)
 	}
 }
 

@@ -10,10 +10,10 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/daemon/reporting"
 	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
 	"github.com/raftvip/raftvip/internal/dataplane"
 	"github.com/raftvip/raftvip/internal/doctor"
-	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/cards/survey"
@@ -51,7 +51,7 @@ type Env struct {
 	// OpenCloud is that of announce.Config.
 	OpenCloud func(message.Cloud) announce.Driver
 	// RunHook runs the hooks.
-	RunHook hook.Runner
+	RunHook reporting.HookRunner
 	// PauseClock is cluster.Options.PauseClock.
 	PauseClock func() time.Duration
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/owner"
-	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -200,7 +200,7 @@ func (srv *Server) newMasters(ctx context.Context, groups []GroupView) (text str
 	ctx, cancel := context.WithTimeout(ctx, successorWithin)
 	defer cancel()
 	for _, t := range groups {
-		names := placement.Addressless(t.State().Instances)
+		names := config.Addressless(t.State().Instances)
 		for len(names) > 0 && srv.ownerID(t) == "" && wait.Sleep(ctx, successorPoll) == nil {
 		}
 		if id := srv.ownerID(t); len(names) > 0 && id != "" {

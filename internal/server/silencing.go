@@ -51,7 +51,7 @@ func lastEligible(nodes []policy.Node, id, owner string) (others string, last bo
 // refuseSilence refuses a change that would remove the last eligible node, unless no owner is needed
 // or force is set.
 func refuseSilence(s *state.State, nodes []policy.Node, owner, id, what, where string, force bool) error {
-	if force || !placement.HasWork(s.Instances) {
+	if force || !config.HasWork(s.Instances) {
 		return nil
 	}
 	if others, last := lastEligible(nodes, id, owner); last {
@@ -61,7 +61,7 @@ func refuseSilence(s *state.State, nodes []policy.Node, owner, id, what, where s
 		}
 		if countAddresses(s.Instances) == 0 {
 			return state.Refuse(state.CodeSilences, hint, "%s would leave %s without a master: no other node can take over (%s)",
-				what, strings.Join(placement.Addressless(s.Instances), ", "), others)
+				what, strings.Join(config.Addressless(s.Instances), ", "), others)
 		}
 		if !slices.ContainsFunc(s.Instances, lacksVRRP) {
 			return state.Refuse(state.CodeSilences, hint,

@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
@@ -164,7 +165,7 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[stri
 	if left := standing.LeaseUntil - boottime.Now(); left > 0 {
 		g.LeaseRemaining = left.Seconds()
 	}
-	g.Addressless = placement.Addressless(s.Instances)
+	g.Addressless = config.Addressless(s.Instances)
 	g.Voters = len(voterIDs(srv.Node.SuffragesIn(t.ID)))
 	type listed struct {
 		instance, dev string

@@ -38,7 +38,7 @@ func whyNoLAN(c *config.Config, cloud machine.Platform) string {
 
 // whyAddressless names an instance that lan gives no failover, or returns "".
 func whyAddressless(c *config.Config) string {
-	if names := placement.Addressless(placement.InstancesOf(c)); len(names) > 0 {
+	if names := config.Addressless(placement.InstancesOf(c)); len(names) > 0 {
 		return fmt.Sprintf("vrrp_instance %s has no address to look for on the LAN", names[0])
 	}
 	return ""

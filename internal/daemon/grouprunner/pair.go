@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/pair/lan"
-	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -116,7 +116,7 @@ func (o pairOwner) Reconsider() { o.inputs.Notify() }
 func (s *Set) WhyUnfit() (why string, unselected bool) {
 	for _, t := range s.All() {
 		for _, n := range t.advice.Candidates(t.State(), func(string) bool { return false }, false) {
-			if eligible, why := policy.Eligible(n); n.Self && !eligible && placement.HasWork(t.State().Instances) {
+			if eligible, why := policy.Eligible(n); n.Self && !eligible && config.HasWork(t.State().Instances) {
 				return why, slices.ContainsFunc(n.Failures, func(f policy.Failure) bool { return f.Effect == policy.Unselected })
 			}
 		}

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/pair/cloud"
 	"github.com/raftvip/raftvip/internal/pair/routed"
-	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/policy/cause"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
@@ -35,7 +35,7 @@ func (s *Set) RoleRouted(group string) cloud.Role {
 	}
 	self, others := t.standings()
 	fit, _ := policy.Eligible(self)
-	hasWork := placement.HasWork(t.State().Instances)
+	hasWork := config.HasWork(t.State().Instances)
 	return cloud.Role{
 		Routed: true, Empty: !hasWork, Owning: t.Owner.View().Owning, Fit: fit, Useless: s.Useless(group),
 		MayAsk: hasWork && !self.Coverage.Unplugged, Outdone: slices.ContainsFunc(others, self.ServesWorseThan),

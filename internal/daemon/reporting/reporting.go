@@ -21,6 +21,7 @@ import (
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/monitor/statuspage"
+	routedpair "github.com/raftvip/raftvip/internal/pair/routed"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
@@ -57,10 +58,13 @@ type Config struct {
 	// OpenCloud is that of announce.Config.
 	OpenCloud func(message.Cloud) announce.Driver
 	// RunHook, if not nil, replaces the executor of the hooks.
-	RunHook hook.Runner
+	RunHook HookRunner
 	// Pair is unused without a cluster.
 	Pair Pair
 }
+
+// A HookRunner runs the commands of the hooks.
+type HookRunner = hook.Runner
 
 // A Pair is the tie-breaker's part in the hooks and announcers: a tiebreak.Service.
 type Pair interface {
@@ -131,6 +135,12 @@ func (o *Observers) presentForHooks() []hook.Present {
 		}
 	}
 	return routed(s.File, all, o.Routes.Tried)
+}
+
+// HookProgress says how far the hooks of a group have come, by its name.
+func (o *Observers) HookProgress(group string) routedpair.Hooks {
+	stage := o.Hooks.Stage(group)
+	return routedpair.Hooks{Claiming: stage == hook.Claiming, Releasing: stage == hook.Releasing, Idle: stage == hook.Idle}
 }
 
 // ServeHooks starts the executor of hooks. The function that it returns runs shutdown_script and

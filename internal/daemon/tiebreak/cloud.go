@@ -12,19 +12,20 @@ import (
 	"github.com/raftvip/raftvip/internal/announce"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pair/cloud"
 	"github.com/raftvip/raftvip/internal/pair/lan"
+	"github.com/raftvip/raftvip/internal/pair/routed"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
 var byCloud = state.Tiebreak{Mode: state.TiebreakCloud}
 
-// Observe gives the Service the node's announcers and hook.Hooks.Stage, before anything runs. A witness has no announcers.
-func (s *Service) Observe(a *announce.Announcers, stage func(name string) hook.Stage) {
-	s.announcers, s.rivalry.stage = a, stage
+// Observe gives the Service the node's announcers, and the progress of each group's hooks by its name, before anything runs.
+// A witness has no announcers.
+func (s *Service) Observe(a *announce.Announcers, hooks func(name string) routed.Hooks) {
+	s.announcers, s.rivalry.hooks = a, hooks
 }
 
 func (s *Service) inCloud() bool { return s.keeper.Status().Pair.Tiebreak == byCloud }

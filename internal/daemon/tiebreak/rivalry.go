@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/hook"
 	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pair/cloud"
 	"github.com/raftvip/raftvip/internal/pair/routed"
@@ -27,7 +26,7 @@ const (
 // A rivalry is what a node owes to its peer, and what the peer has asked of it.
 type rivalry struct {
 	woken wait.Token
-	stage func(name string) hook.Stage
+	hooks func(name string) routed.Hooks
 
 	mu      sync.Mutex
 	repeats map[string]uint64 // hook.Ownership.Repeat, by the name of the group
@@ -82,10 +81,9 @@ func (s *Service) stepDoubts(ctx context.Context, doubts map[string]routed.Doubt
 }
 
 func (s *Service) rivalryFacts(id string, v pair.View) routed.Facts {
-	stage := s.rivalry.stage(s.node.GroupName(id))
 	return routed.Facts{
 		Tenure: s.cfg.Owners.Tenure(id), Backed: v.Backed, Follows: follows(v), StandsIn: v.OnLAN,
-		Claiming: stage == hook.Claiming, Releasing: stage == hook.Releasing, Idle: stage == hook.Idle,
+		Hooks: s.rivalry.hooks(s.node.GroupName(id)),
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/settings"
 	"github.com/raftvip/raftvip/internal/pair"
-	"github.com/raftvip/raftvip/internal/placement"
 )
 
 // This file says when tiebreak routed applies, and which pairs it would help.
@@ -60,7 +59,7 @@ type routedFacts struct {
 }
 
 func routedFactsOf(file *config.Config, known *state.State) (f routedFacts) {
-	if names := placement.Addressless(known.Instances); len(names) > 0 {
+	if names := config.Addressless(known.Instances); len(names) > 0 {
 		f.addressless = names[0]
 	}
 	file, f.hasAddresses = file.Under(known.Settings), len(known.VirtualAddresses()) > 0

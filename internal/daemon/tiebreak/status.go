@@ -9,9 +9,9 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pair/lan"
-	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/register"
 )
 
@@ -98,7 +98,7 @@ func (s *Service) facts() facts {
 	if s.waived() && f.status.Away {
 		f.status.Pair.Tiebreak, f.gateway = withoutGateway, netip.Addr{}
 	}
-	f.empty, f.routedFacts = !placement.HasWork(known.Instances), routedFactsOf(s.cfg.File(), known)
+	f.empty, f.routedFacts = !config.HasWork(known.Instances), routedFactsOf(s.cfg.File(), known)
 	if f.status.Away {
 		f.survivorFacts = s.survivorFacts()
 	}

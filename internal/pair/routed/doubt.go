@@ -11,16 +11,21 @@ type Tenure struct {
 	Pauses bool
 }
 
+// Hooks says how far a group's hooks have come on this node.
+type Hooks struct {
+	// Claiming means that this node's commands for MASTER have not ended, and Releasing the same of the commands with
+	// which it gives the group up. Idle means that its hooks know that it does not own, and that they have ended.
+	Claiming, Releasing, Idle bool
+}
+
 // Facts are what a node knows of one group.
 type Facts struct {
 	Tenure
+	Hooks
 	// Backed means that the peer supports this node's lease, and Follows that this node hears the peer as the leader.
 	Backed, Follows bool
 	// StandsIn means that the tie-breaker gives this node a lease.
 	StandsIn bool
-	// Claiming means that this node's commands for MASTER have not ended, and Releasing the same of the commands with
-	// which it gives the group up. Idle means that its hooks know that it does not own, and that they have ended.
-	Claiming, Releasing, Idle bool
 }
 
 // A Doubt says that this node may have been the last to direct the network. The zero value is none.

@@ -7,15 +7,15 @@ import (
 
 // factsOf has a letter for each situation of a node.
 var factsOf = map[rune]Facts{
-	's': {Follows: true, Idle: true},                                   // a standby
-	'x': {Idle: true},                                                  // it hears no peer
-	'C': {Tenure: Tenure{Owning: true}, Backed: true, Claiming: true},  // its master hook runs
-	'O': {Tenure: Tenure{Owning: true}, Backed: true},                  // a settled owner
-	'R': {Tenure: Tenure{Owning: true}, Backed: true, Releasing: true}, // an older hook still runs
-	'A': {Tenure: Tenure{Owning: true}, StandsIn: true},                // it owns alone
-	'c': {Follows: true, Claiming: true},                               // its hooks have not seen the hand-over
-	'r': {Follows: true, Releasing: true},                              // its hooks give the group up
-	'p': {Tenure: Tenure{Pauses: true}, Follows: true, Idle: true},     // it pauses before it preempts
+	's': {Follows: true, Hooks: Hooks{Idle: true}},                                   // a standby
+	'x': {Hooks: Hooks{Idle: true}},                                                  // it hears no peer
+	'C': {Tenure: Tenure{Owning: true}, Backed: true, Hooks: Hooks{Claiming: true}},  // its master hook runs
+	'O': {Tenure: Tenure{Owning: true}, Backed: true},                                // a settled owner
+	'R': {Tenure: Tenure{Owning: true}, Backed: true, Hooks: Hooks{Releasing: true}}, // an older hook still runs
+	'A': {Tenure: Tenure{Owning: true}, StandsIn: true},                              // it owns alone
+	'c': {Follows: true, Hooks: Hooks{Claiming: true}},                               // its hooks have not seen the hand-over
+	'r': {Follows: true, Hooks: Hooks{Releasing: true}},                              // its hooks give the group up
+	'p': {Tenure: Tenure{Pauses: true}, Follows: true, Hooks: Hooks{Idle: true}},     // it pauses before it preempts
 }
 
 func TestWhenThePeerIsAsked(t *testing.T) {

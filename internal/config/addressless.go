@@ -1,11 +1,10 @@
-package placement
+package config
 
 import (
 	"cmp"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/config"
 )
 
 // An instance needs no address: its hooks can direct the clients to the master.
@@ -13,7 +12,7 @@ import (
 // HasWork reports whether it matters which node owns these instances. The default instance only has the addresses
 // that commands have added.
 func HasWork(instances []state.Instance) bool {
-	return slices.ContainsFunc(instances, func(in state.Instance) bool { return len(in.Addresses) > 0 || in.Name != config.DefaultInstance })
+	return slices.ContainsFunc(instances, func(in state.Instance) bool { return len(in.Addresses) > 0 || in.Name != DefaultInstance })
 }
 
 // Addressless returns the names of the instances whose ownership groups have no address at all.
@@ -25,7 +24,7 @@ func Addressless(instances []state.Instance) (names []string) {
 		}
 	}
 	for _, in := range instances {
-		if !hasAddress[cmp.Or(in.Group, state.DefaultGroup)] && in.Name != config.DefaultInstance {
+		if !hasAddress[cmp.Or(in.Group, state.DefaultGroup)] && in.Name != DefaultInstance {
 			names = append(names, in.Name)
 		}
 	}
