@@ -9,6 +9,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/pair"
 )
 
 // handleHello replies to any holder of the cluster secret.
@@ -125,8 +126,10 @@ func (n *Node) tellRemoved(h http.Handler) http.Handler {
 func (n *Node) membersOnly(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		peer := port.PeerFromContext(r.Context())
+		// A node needs its peer's claims before it has a leader. The pair's record on its disk names that peer.
+		isPeersClaim := r.URL.Path == pair.PathClaims && peer != "" && peer == n.opts.Pair.Status().PeerID
 		switch _, ok := n.State().Nodes[peer]; {
-		case ok:
+		case ok, isPeersClaim:
 			h.ServeHTTP(w, r)
 		case n.group.Standing().Leading:
 			port.Answer(w, nil, state.Refuse(state.CodeNotMember, "", "this node is not a member"))

@@ -62,6 +62,9 @@ func QuietAfter(pace time.Duration) time.Duration { return pace * 3 / 2 }
 // Quiet reports whether a heartbeat or its reply is overdue.
 func (v View) Quiet() bool { return v.Silence >= QuietAfter(v.Pace) }
 
+// PathClaims is where a node of a routed pair says for which groups it stands in.
+const PathClaims = "/peer/tiebreak-claims"
+
 // A Grant is what this node's groups may do with a third voter.
 type Grant struct {
 	// Voter is the third voter's Raft server ID. Any other third voter never replies.

@@ -6,14 +6,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pair/cloud"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // Under tiebreak routed, a node that stands in keeps telling its peer so. This file exchanges those claims.
-
-const pathClaims = "/peer/tiebreak-claims"
 
 // claims has the claims of both nodes, by the ID of the group.
 type claims struct {
@@ -96,7 +95,7 @@ func (s *Service) tellClaims(ctx context.Context, last claimsReply) (reply claim
 	ctx, cancel := context.WithTimeout(wait.Urgently(ctx), tellWithin)
 	defer cancel()
 	peer, paired := s.peer()
-	if !paired || s.node.Call(ctx, peer.Address, pathClaims, claimsRequest{s.claims.offered(), last.Now}, &reply) != nil {
+	if !paired || s.node.Call(ctx, peer.Address, pair.PathClaims, claimsRequest{s.claims.offered(), last.Now}, &reply) != nil {
 		return claimsReply{}
 	}
 	return reply

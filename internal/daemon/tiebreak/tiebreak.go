@@ -170,7 +170,7 @@ func (s *Service) Routes(node, control *http.ServeMux) {
 	api.HandlePeer(node, lan.PathListen, s.lan.Listen)
 	api.HandlePeer(node, lan.PathSuspect, s.lan.Suspect)
 	api.HandlePeer(node, pathTest, func(ctx context.Context, _ struct{}) (pair.Preflight, error) { return s.testHere(ctx), nil })
-	api.HandlePeer(node, pathClaims, s.hearClaims)
+	api.HandlePeer(node, pair.PathClaims, s.hearClaims)
 	api.HandlePeer(node, pathRepeat, s.repeatHere)
 	api.HandlePeer(node, pathTry, s.tryHere)
 	api.HandlePeer(node, pathLogin, s.loginHere)
