@@ -74,7 +74,8 @@ func (a *Announcers) mayHaveRival(t *task) bool {
 	if t.byProvider {
 		return a.Apart != nil && a.Apart(t.group)
 	}
-	return t.owned && t.by.Kind == config.AnnounceExec && a.ApartRouted != nil && a.ApartRouted(t.group)
+	runsOnOwner := t.owned && t.by.Kind == config.AnnounceExec
+	return runsOnOwner && a.ApartRouted != nil && a.ApartRouted(t.group)
 }
 
 // tick sends the requests that are due and returns the delay until the next. The caller holds mu.

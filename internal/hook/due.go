@@ -78,7 +78,8 @@ func (d done) in(now Present) done {
 func (d done) is(now Present) bool {
 	// The count of periods is 0 while an instance speaks no VRRP.
 	samePeriod := d.owned.Term == now.Ownership.Term && d.owned.Period >= now.Ownership.Period
-	return d.state == now.State && (now.State != Master || samePeriod && d.owned.Repeat == now.Ownership.Repeat)
+	sameOwnership := samePeriod && d.owned.Repeat == now.Ownership.Repeat
+	return d.state == now.State && (now.State != Master || sameOwnership)
 }
 
 // after returns the record updated with a command that completed for a state.

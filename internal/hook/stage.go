@@ -30,10 +30,12 @@ func (f *follower) stageIn(group string) Stage {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p := f.progress
+	claimIsDue := f.now.State == Master && !p.complete && !p.endless
+	earlierClaimRuns := f.now.State != Master && f.claims > 0
 	switch {
 	case f.now.OwnedBy != group:
 		return Idle
-	case f.now.State == Master && !p.complete && !p.endless, f.now.State != Master && f.claims > 0:
+	case claimIsDue, earlierClaimRuns:
 		return Claiming
 	case f.overtaken > 0:
 		return Releasing

@@ -82,7 +82,8 @@ func (d *description) noteNoLAN(t state.Tiebreak) {
 		d.NoLAN = d.lanFault
 	}
 	d.Unchosen = d.setting.Mode == state.TiebreakAuto
-	d.SuitsRouted = d.NoLAN != "" && d.Unchosen && !d.hadMembers && d.delivers && !d.singleWriter
+	isNew, wouldHelp := d.Unchosen && !d.hadMembers, d.NoLAN != "" && d.delivers
+	d.SuitsRouted = isNew && wouldHelp && !d.singleWriter
 }
 
 // fixWithoutLAN offers routed where it is possible, and does no harm.
