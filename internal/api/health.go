@@ -1,8 +1,11 @@
 package api
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/api/hint"
 )
 
 // A HealthState says whether clients are served.
@@ -29,6 +32,9 @@ type Health struct {
 	State HealthState `json:"state"`
 	// Reason is the worst cause, or describes Maintenance, or says which node serves if there is no cause.
 	Reason string `json:"reason"`
+	// Summary is the first line of raftvip status after the state. It says who serves, or that nobody does, or that this
+	// node cannot tell, and then the worst cause. An older daemon omits it.
+	Summary string `json:"summary,omitempty"`
 	// Causes lists all reasons why the state is not "healthy", worst first.
 	Causes []Cause `json:"causes,omitempty"`
 	// Maintenance is set if the state is "degraded" only because nodes are drained. Clients are served then.
@@ -41,7 +47,7 @@ type Maintenance struct {
 	// Failover is true if the other nodes would survive the loss of the owner.
 	Failover bool `json:"failover"`
 	// Fix says how to end the maintenance.
-	Fix string `json:"fix"`
+	Fix hint.Hint `json:"fix"`
 }
 
 // A DrainedNode is a node that an operator has drained in all groups.
@@ -52,7 +58,7 @@ type DrainedNode struct {
 }
 
 // String returns the verdict as the first line of a report.
-func (h Health) String() string { return string(h.State) + ": " + h.Reason }
+func (h Health) String() string { return string(h.State) + ": " + cmp.Or(h.Summary, h.Reason) }
 
 // Cause is one reason why a cluster is not healthy.
 type Cause struct {
@@ -82,14 +88,14 @@ type Problem struct {
 	Address   netip.Addr `json:"address,omitzero"`
 	Interface string     `json:"interface,omitempty"`
 	// Text says what is wrong. Fix says what to do, unless Text does.
-	Text string `json:"text"`
-	Fix  string `json:"fix,omitempty"`
+	Text string    `json:"text"`
+	Fix  hint.Hint `json:"fix,omitzero"`
 }
 
 // String returns the problem as a line of Status.Warnings.
 func (p Problem) String() string {
-	if p.Fix == "" {
+	if p.Fix.IsZero() {
 		return p.Text
 	}
-	return p.Text + "; " + p.Fix
+	return p.Text + "; " + p.Fix.String()
 }

@@ -1,5 +1,7 @@
 package api
 
+import "github.com/raftvip/raftvip/internal/api/hint"
+
 // Paths for the tie-breaker of a pair.
 const (
 	// PathTiebreak tests the tie-breaker from both nodes, and describes it.
@@ -86,8 +88,12 @@ type AwayPeer struct {
 	// Runs is true while its frames arrive on the LAN. Serves has the IDs of the groups that it serves.
 	Runs   bool     `json:"runs,omitempty"`
 	Serves []string `json:"serves,omitempty"`
+	// Gone is true if the LAN shows no sign of it, although the gateway answers this node. It then serves nobody on this LAN.
+	Gone bool `json:"gone,omitempty"`
 	// Unreplaced is true if this node reaches the cloud's API, but its own condition or a deleted address keeps it from taking over.
 	Unreplaced bool `json:"unreplaced,omitempty"`
+	// Unconfirmed is true if this node has taken over, but the cloud's API still lists the addresses on another machine.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// MayServe is true if this owner cannot reach the cloud's API either, so that it would not notice a takeover.
 	MayServe bool `json:"may_serve,omitempty"`
 }
@@ -106,8 +112,8 @@ type TiebreakNode struct {
 
 // A TiebreakProblem is a fault of the tie-breaker, or a limit of it.
 type TiebreakProblem struct {
-	What string `json:"what"`
-	Fix  string `json:"fix"`
+	What string    `json:"what"`
+	Fix  hint.Hint `json:"fix"`
 	// Awaits names the nodes whose start would explain the problem. Such a problem ends by itself.
 	Awaits []string `json:"awaits,omitempty"`
 }

@@ -112,7 +112,7 @@ const whyWidth, historyWidth = 56, 116
 
 // splitReason returns the part of a reason that stands in its row, and the lines below that.
 func splitReason(reason string) (why string, lines []string) {
-	clauses := strings.Split(display.Line(reason), "; ")
+	clauses := strings.Split(display.Line(cause.Plain(reason)), "; ")
 	// What happened to a service is added late, but says most.
 	if i := slices.Index(clauses, cause.Parse(reason).Fate); i > 0 {
 		clauses = slices.Concat(clauses[i:i+1], clauses[:i], clauses[i+1:])

@@ -112,7 +112,7 @@ func nodeCommand(g *globals) *cobra.Command {
 			if err := ask(cmd, g, api.PathStatus, struct{}{}, &st); err != nil {
 				return err
 			}
-			return g.show(cmd.OutOrStdout(), st.Nodes, func() { printNodes(cmd.OutOrStdout(), st) })
+			return g.show(cmd.OutOrStdout(), st.Nodes, func() { printNodes(cmd.OutOrStdout(), st, withRoles) })
 		},
 	}
 	g.jsonFlag(ls)

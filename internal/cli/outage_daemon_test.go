@@ -79,7 +79,7 @@ func TestStatusNamesAnOwnerDuringTransfers(t *testing.T) {
 
 func TestCommandsExplainALostQuorum(t *testing.T) {
 	testutil.Long(t)
-	const noQuorum, leaderAgain = "no quorum: 1 of 3 voters answer", "there is a leader again"
+	const noQuorum, logged, leaderAgain = "no quorum: 1 of 3 nodes answer", "no quorum: 1 of 3 voters answer", "there is a leader again"
 	operate(t, func(o operator) {
 		n1, n2, n3 := o.startThree(oneAddress)
 		log := restartWithLog(n3)
@@ -94,7 +94,7 @@ func TestCommandsExplainALostQuorum(t *testing.T) {
 		o.fails(n3, "vip add 192.0.2.101/24@simlan0", 4, noQuorum)
 		o.fails(n3, "transfer", 4, "no quorum")
 		time.Sleep(5 * time.Second)
-		if n := strings.Count(log.String(), `msg="`+noQuorum+"; missing: n1 and n2"); n != 1 {
+		if n := strings.Count(log.String(), `msg="`+logged+"; missing: n1 and n2"); n != 1 {
 			o.t.Errorf("the log names the missing nodes %d times:\n%s", n, log)
 		}
 

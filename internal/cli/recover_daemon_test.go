@@ -47,7 +47,7 @@ func TestRecoverOnTheLastOfThree(t *testing.T) {
 		if now := len(runJSON[[]api.Move](o, n3, "history")); now <= moves {
 			o.t.Errorf("the history has %d entries, and had %d", now, moves)
 		}
-		o.run(n3, "history", "quorum lost for good: recovered on n3 without n1")
+		o.run(n3, "history", "too many nodes were lost for good:", "recovered on n3 without n1")
 		if st := n3.Status(); st.Cluster.Epoch != 1 || len(st.Nodes) != 1 || len(st.Groups[0].Addresses) != 2 {
 			o.t.Errorf("after the recovery: %+v", st)
 		}

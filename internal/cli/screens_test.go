@@ -16,7 +16,7 @@ import (
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
 
-var updateScreens = flag.Bool("update-screens", false, "rewrite the files in testdata/screens")
+var updateScreens = flag.Bool("update-screens", false, "rewrite the files in testdata/screens, and the output in docs/troubleshooting.md")
 
 // A terminal runs commands on the machines of a pair, and keeps what an operator would see.
 type terminal struct {
@@ -40,10 +40,17 @@ func (s *terminal) run(m *dt.Machine, line string) string {
 	return out.String()
 }
 
+// termsOfRaft matches the words that an operator of a pair need not know.
+var termsOfRaft = regexp.MustCompile(`(?i)leader|voter|third vote|stand-in|(stands?|stood) in\b|quorum`)
+
 // show runs command lines, and adds them to the screen.
 func (s *terminal) show(m *dt.Machine, lines ...string) {
 	for _, line := range lines {
-		fmt.Fprintf(&s.screen, "%s# raftvip %s\n%s\n", m.Name, line, s.run(m, line))
+		out := s.run(m, line)
+		if term := termsOfRaft.FindString(out); term != "" && line != "status --verbose" && line != "tiebreak show" {
+			s.t.Errorf("%q says %q:\n%s", line, term, out)
+		}
+		fmt.Fprintf(&s.screen, "%s# raftvip %s\n%s\n", m.Name, line, out)
 	}
 }
 

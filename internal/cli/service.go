@@ -75,7 +75,7 @@ func (n *nodeFlags) startService(ctx context.Context, g *globals, data *store.Da
 			return state.Refuse(state.CodeNoLeader, `the daemon keeps trying; "raftvip doctor" on a member shows whether a firewall blocks this node`,
 				"the daemon is running, but %s", waits)
 		}
-		fmt.Fprintf(out, "%s runs and votes\n", st.Node.Name)
+		fmt.Fprintf(out, "%s runs, and is a full member\n", st.Node.Name)
 		return nil
 	})
 }
@@ -88,11 +88,11 @@ func notYet(st api.Status) string {
 	case st.Phase != "":
 		return st.Phase
 	case st.Cluster.Leader == "":
-		return "the cluster has no leader yet"
+		return "the nodes have not agreed on an owner yet"
 	}
 	for _, g := range st.Groups {
 		if g.Voters < st.Cluster.Voters {
-			return fmt.Sprintf("%d of %d voters vote in group %s yet", g.Voters, st.Cluster.Voters, g.Name)
+			return fmt.Sprintf("only %d of %d nodes take part in group %s so far", g.Voters, st.Cluster.Voters, g.Name)
 		}
 	}
 	for _, n := range st.Nodes {
@@ -100,7 +100,7 @@ func notYet(st api.Status) string {
 			return ""
 		}
 	}
-	return st.Node.Name + " has no vote yet"
+	return st.Node.Name + " has not caught up yet"
 }
 
 // unitFiles are the units of deploy/ without their comments. They are copies, because a package

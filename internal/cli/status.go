@@ -24,13 +24,13 @@ func statusCommand(g *globals) *cobra.Command {
 		Short: "Show the cluster, which node owns the addresses, and why",
 		Long: `Show the cluster, which node owns the addresses, and why.
 
-The first line is the verdict, with its reason. For monitoring, --check prints only
+The first line is the verdict: who serves, and why. For monitoring, --check prints only
 that line, and exits like a Nagios plugin: 0 healthy, 1 degraded, 2 outage, 3 unknown.
 With --allow-maintenance, it also exits with 0 while a drain of under four hours explains every problem.
 
 Without --check, the first exit code that applies is returned:
 
-  4  this node knows no leader, and does not stand in for its peer
+  4  this node knows no Raft leader, and does not serve in place of its peer
   5  no node owns the addresses
   6  this node cannot tell which node owns them, no node may own them, or a cloud's
      standby does not replace a silent owner
@@ -142,6 +142,9 @@ func reportAsPlugin(w io.Writer, health api.Health, failure error, asJSON, allow
 	}
 	if errors.Is(failure, fs.ErrPermission) {
 		health.Reason += "; " + api.HintNoAccess
+	}
+	if failure != nil {
+		health.Summary = verdict.CannotTell + ": " + health.Reason
 	}
 	result := pluginResults[health.State]
 	if allowMaintenance && isRecent(health.Maintenance, time.Now()) {

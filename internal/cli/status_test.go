@@ -23,7 +23,7 @@ func TestStatusText(t *testing.T) {
 		{api.Cluster{Voters: 1, Reachable: 1, Tolerates: new(0)}, "1 voter, survives no further loss"},
 		{api.Cluster{Voters: 3}, "3 voters"},
 	} {
-		if got := votersText(api.Status{Cluster: tt.c}); got != tt.want {
+		if got := votersText(api.Status{Cluster: tt.c}, "voter"); got != tt.want {
 			t.Errorf("got %q, want %q", got, tt.want)
 		}
 	}
@@ -33,7 +33,7 @@ func TestStatusText(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	out.Reset()
-	if printNodes(&out, api.Status{Nodes: []api.Node{{Name: "lb1"}}}); !strings.HasPrefix(out.String(), "NODE ") {
+	if printNodes(&out, api.Status{Nodes: []api.Node{{Name: "lb1"}}}, withRoles); !strings.HasPrefix(out.String(), "NODE ") {
 		t.Errorf("node list begins with %q", out.String())
 	}
 	if strings.Contains(out.String(), "PRIORITY") {
@@ -100,7 +100,7 @@ func TestStatusPrintsEachProblemOnce(t *testing.T) {
 	if err := printStatus(&out, st, false, true); err != nil {
 		t.Fatal(err)
 	}
-	if want := "degraded: keepalived runs\nhint: " + st.Problems[0].Fix + "\nwarning: weak\n\n"; !strings.HasPrefix(out.String(), want) {
+	if want := "degraded: there is no virtual address; keepalived runs\nhint: " + st.Problems[0].Fix.String() + "\nwarning: weak\n\n"; !strings.HasPrefix(out.String(), want) {
 		t.Errorf("got\n%s\nwant\n%s", &out, want)
 	}
 }

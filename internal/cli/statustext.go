@@ -33,28 +33,15 @@ func printStatus(w io.Writer, st api.Status, asJSON, verbose bool) error {
 	return nil
 }
 
-// printProblems writes the verdict, and each further problem and fix once. What the verdict calls maintenance
-// needs no action, so only verbose lists it.
+// printProblems writes the verdict, and each further problem and fix once.
 func printProblems(w io.Writer, st api.Status, verbose bool) {
 	fmt.Fprintln(w, st.Health)
-	var fixes []string
-	maintenance := st.Health.Maintenance
-	if maintenance != nil {
-		fmt.Fprintln(w, "hint:", maintenance.Fix)
-		fixes = append(fixes, maintenance.Fix)
-	}
-	for _, p := range st.Problems {
-		if maintenance != nil && p.Planned && !verbose {
-			continue
+	for _, l := range verdict.Lines(st, verbose) {
+		if l.Text != "" {
+			fmt.Fprintln(w, "warning:", l.Text)
 		}
-		// A pair without a node says what that means.
-		implied := st.Tiebreak != nil && st.Tiebreak.Away != nil && verdict.NoLeader.In([]api.Problem{p})
-		if !implied && !strings.Contains(st.Health.Reason, p.Text) {
-			fmt.Fprintln(w, "warning:", p.Text)
-		}
-		if p.Fix != "" && !slices.Contains(fixes, p.Fix) {
-			fmt.Fprintln(w, "hint:", p.Fix)
-			fixes = append(fixes, p.Fix)
+		if !l.Fix.IsZero() {
+			fmt.Fprintln(w, "hint:", l.Fix)
 		}
 	}
 	display.PrintManualNote(w, st.Warnings...)
@@ -62,7 +49,7 @@ func printProblems(w io.Writer, st api.Status, verbose bool) {
 
 // printSummary writes the nodes, and of the details only what is unusual.
 func printSummary(w io.Writer, st api.Status) {
-	printNodes(w, st)
+	printNodes(w, st, withoutRoles)
 	printConnections(w, slices.DeleteFunc(slices.Clone(st.Nodes), func(n api.Node) bool { return n.Connections.Draining == 0 }))
 	if len(st.Groups) > 1 {
 		printGroups(w, st.Groups)
@@ -75,7 +62,7 @@ func printSummary(w io.Writer, st api.Status) {
 		m := g[0].Takeover
 		fmt.Fprintf(w, "owner     %s since %s\nwhy       %s\n", m.To, display.Time(m.At), wrapValue(pastReason(m.Reason)))
 	}
-	cluster := votersText(st)
+	cluster := votersText(st, "node")
 	if t := st.Tiebreak; t != nil {
 		cluster += ", tiebreak " + t.Setting
 	}
@@ -97,9 +84,9 @@ func printSummary(w io.Writer, st api.Status) {
 // pastReason returns the cause of a move. It keeps one such as "service haproxy is down on lb2" from reading as the present.
 func pastReason(reason string) string {
 	if cause.Of(reason) == cause.First {
-		return display.Line(cause.Brief(reason))
+		return display.Line(cause.Plain(cause.Brief(reason)))
 	}
-	return "at that move: " + display.Line(cause.Brief(reason))
+	return "at that move: " + display.Line(cause.Plain(cause.Brief(reason)))
 }
 
 // wrapValue breaks the text after a label between words, so that the summary stays within 80 columns.
@@ -135,7 +122,7 @@ func printDetails(w io.Writer, st api.Status) {
 	if st.Phase != "" {
 		fmt.Fprintf(w, "waiting   %s\n", st.Phase)
 	}
-	fmt.Fprintf(w, "cluster   %s, leader %s, term %d, %s\n", st.Cluster.ID, cmp.Or(st.Cluster.Leader, "none"), st.Cluster.Term, votersText(st))
+	fmt.Fprintf(w, "cluster   %s, leader %s, term %d, %s\n", st.Cluster.ID, cmp.Or(st.Cluster.Leader, "none"), st.Cluster.Term, votersText(st, "voter"))
 	printTiebreak(w, st.Tiebreak, st.Health.State == api.Healthy)
 	printDelivery(w, st.Announcers)
 	printRoutedDelivery(w, st)
@@ -153,7 +140,7 @@ func printDetails(w io.Writer, st api.Status) {
 	if len(st.Nodes) > 0 {
 		fmt.Fprintln(w)
 	}
-	printNodes(w, st)
+	printNodes(w, st, withRoles)
 	printPorts(w, st.Nodes)
 	printConnections(w, st.Nodes)
 	printAnnouncers(w, st.Announcers)
@@ -205,10 +192,10 @@ func withVRRPMaster(st api.Status) api.Status {
 	return st
 }
 
-// votersText says how many voters there are and how many may fail, as far as it is known.
-func votersText(st api.Status) string {
+// votersText says how many voters there are and how many may fail, as far as it is known. noun is the word for a voter.
+func votersText(st api.Status, noun string) string {
 	c := st.Cluster
-	text := count(c.Voters, "voter")
+	text := count(c.Voters, noun)
 	switch {
 	case c.Tolerates == nil:
 		return text
@@ -317,14 +304,20 @@ func ownerText(g api.Group) string {
 	return g.Owner
 }
 
-// printNodes writes the table of the members.
-func printNodes(w io.Writer, st api.Status) {
+// The values of printNodes' roles.
+const withRoles, withoutRoles = true, false
+
+// printNodes writes the table of the members. roles adds their roles in Raft.
+func printNodes(w io.Writer, st api.Status, roles bool) {
 	nodes, pair := st.Nodes, st.Tiebreak
 	if len(nodes) == 0 {
 		return
 	}
 	// With several groups a node has a priority in each, and they are in the table above.
-	header, priorities := "NODE\tADDRESS\tROLE\tSTATE", slices.ContainsFunc(nodes, func(n api.Node) bool { return n.Arithmetic != "" })
+	header, priorities := "NODE\tADDRESS\tSTATE", slices.ContainsFunc(nodes, func(n api.Node) bool { return n.Arithmetic != "" })
+	if roles {
+		header = "NODE\tADDRESS\tROLE\tSTATE"
+	}
 	if priorities {
 		header += "\tPRIORITY"
 	}
@@ -334,16 +327,25 @@ func printNodes(w io.Writer, st api.Status) {
 	}
 	var rows [][]string
 	for _, n := range nodes {
-		row := []string{n.Name, n.Address, n.Role, nodeState(n)}
+		row, condition := []string{n.Name, n.Address}, nodeState(n)
 		if n.Name == st.Node.Name {
 			row[0] += " (this)"
 		}
 		if pair != nil && pair.Away != nil && pair.Away.Name == n.Name {
-			row[3] = awayState(*pair.Away, n)
+			condition = awayState(*pair.Away, n)
 		}
-		if n.Drained && !n.Owner && row[3] != "drained" {
-			row[3] += "; drained"
+		if n.Drained && !n.Owner && condition != "drained" {
+			condition += "; drained"
 		}
+		switch isWitness := n.Role == "witness"; {
+		case roles:
+			row = append(row, n.Role)
+		case isWitness && n.Alive:
+			condition = "witness"
+		case isWitness:
+			condition = "witness, " + condition
+		}
+		row = append(row, condition)
 		if priorities {
 			row = append(row, dash(n.Arithmetic))
 		}

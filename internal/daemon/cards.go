@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/node/cards"
 	"github.com/raftvip/raftvip/internal/node/cards/survey"
 	"github.com/raftvip/raftvip/internal/pair/lan"
@@ -48,7 +49,7 @@ func (d *Daemon) joinWarnings(ctx context.Context) (all []cluster.JoinWarning) {
 
 func (d *Daemon) tiebreakWarnings(ctx context.Context) (all []api.TiebreakProblem) {
 	for _, f := range d.ownCardFindings(ctx) {
-		all = append(all, api.TiebreakProblem{What: f.Text, Fix: f.Fix})
+		all = append(all, api.TiebreakProblem{What: f.Text, Fix: hint.Plain(f.Fix)})
 	}
 	return all
 }

@@ -29,7 +29,7 @@ func wantEditNotInForce(t *testing.T, m *daemontest.Machine, why string) {
 	t.Helper()
 	st := m.Status()
 	for _, p := range st.Problems {
-		if p.Code == "config-not-in-force" && strings.Contains(p.Text, why) && strings.Contains(p.Fix, "raftvip reload") && st.Health.State != api.Healthy {
+		if p.Code == "config-not-in-force" && strings.Contains(p.Text, why) && strings.Contains(p.Fix.String(), "raftvip reload") && st.Health.State != api.Healthy {
 			return
 		}
 	}

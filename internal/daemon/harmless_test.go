@@ -70,7 +70,7 @@ func TestBusyServiceIsOnlyReportedUntilTheCheckFails(t *testing.T) {
 		p.first.Units.Occupy(haproxy, true)
 		p.after(5*time.Second, p.first, "degraded: new clients wait")
 		p.after(20*time.Second, p.first, "degraded: new clients wait")
-		if fix := p.first.Status().Problems[0].Fix; !strings.Contains(fix, "--check") {
+		if fix := p.first.Status().Problems[0].Fix.String(); !strings.Contains(fix, "--check") {
 			t.Errorf("the hint is %q", fix)
 		}
 		p.set(state.SetCommand{Check: new(healthz)})
@@ -112,7 +112,7 @@ func TestPortThatIsClosedOnPurposeCanBeAccepted(t *testing.T) {
 			m.Units.Filter(func(to netip.AddrPort) bool { return to.Port() != stats })
 		}
 		p.after(5*time.Second, p.first, "degraded: port 8404")
-		if fix := p.first.Status().Problems[0].Fix; !strings.HasSuffix(fix, "raftvip service accept-closed 8404") {
+		if fix := p.first.Status().Problems[0].Fix.String(); !strings.HasSuffix(fix, "raftvip service accept-closed 8404") {
 			t.Errorf("the hint is %q", fix)
 		}
 		if _, err := daemontest.Call[api.Done](p.first, api.PathAcceptClosed, api.AcceptClosedRequest{Port: stats + 1}); err == nil {

@@ -103,7 +103,7 @@ func TestNodeWithoutTheFileIsNoFullStandby(t *testing.T) {
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		all := startServed(w, daemontest.File(90, "virtual_routes {\n blackhole 10.9.0.0/16\n }"), "raft {\n}\n")
 		st := all[1].Status()
-		if !verdict.FileLacks.In(st.Problems[:min(len(st.Problems), 1)]) || !strings.Contains(st.Problems[0].Fix, all[0].ConfigPath) {
+		if !verdict.FileLacks.In(st.Problems[:min(len(st.Problems), 1)]) || !strings.Contains(st.Problems[0].Fix.String(), all[0].ConfigPath) {
 			t.Errorf("the problems are %+v", st.Problems)
 		}
 		if got := w.Owner(daemontest.VIP); got != all[0] {

@@ -91,7 +91,7 @@ func TestStatusNamesSeparateForAWriterAndAReader(t *testing.T) {
 			all, _, _ := startDatabases(t, w, weight, secondInstance("replica"))
 			time.Sleep(30 * time.Second)
 			for _, m := range all {
-				if st := m.Status(); st.Health.State != api.Outage || !strings.Contains(st.Problems[0].Fix, "ownership separate") {
+				if st := m.Status(); st.Health.State != api.Outage || !strings.Contains(st.Problems[0].Fix.String(), "ownership separate") {
 					t.Errorf("with weight %d, %s says %q", weight, m, st.Warnings)
 				}
 			}

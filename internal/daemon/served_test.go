@@ -40,12 +40,12 @@ func withServedPair(t *testing.T, firewall func(netip.AddrPort) bool, test func(
 	})
 }
 
-// after lets time pass, and then wants an owner, and a beginning of the first line of status on both nodes.
+// after lets time pass, and then wants an owner, and a beginning of the state and its worst cause on both nodes.
 func (p servedPair) after(d time.Duration, owner *daemontest.Machine, health string) {
 	p.t.Helper()
 	time.Sleep(d)
 	for _, m := range []*daemontest.Machine{p.first, p.second} {
-		if got := m.Status().Health.String(); !strings.HasPrefix(got, health) || p.Owner(daemontest.VIP) != owner {
+		if got := m.Status().Health; !strings.HasPrefix(string(got.State)+": "+got.Reason, health) || p.Owner(daemontest.VIP) != owner {
 			p.t.Fatalf("%v owns, and %v says %q; want %v and %q", p.Owner(daemontest.VIP), m, got, owner, health)
 		}
 	}

@@ -32,7 +32,7 @@ func stopWaitsFor(m *daemontest.Machine) api.ServiceStop {
 
 func wantFirstProblem(t *testing.T, m *daemontest.Machine, code, node string) {
 	t.Helper()
-	if all := m.Status().Problems; len(all) == 0 || all[0].Code != code || all[0].Node != node || !strings.HasSuffix(all[0].Fix, "systemctl enable --now haproxy") {
+	if all := m.Status().Problems; len(all) == 0 || all[0].Code != code || all[0].Node != node || !strings.HasSuffix(all[0].Fix.String(), "systemctl enable --now haproxy") {
 		t.Errorf("the problems are %+v, want %s on %s first", all, code, node)
 	}
 }

@@ -164,7 +164,7 @@ func Eligible(n Node) (bool, string) {
 	if !n.Self {
 		switch {
 		case !n.Voter:
-			return false, "is not a voter"
+			return false, "has not finished joining"
 		case !n.Connected:
 			return false, "is not connected"
 		case n.ReportAge > MaxReportAge:

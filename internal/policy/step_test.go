@@ -54,7 +54,7 @@ func TestIneligibleNodesHaveAReason(t *testing.T) {
 		{"fault does not own", node("a", 100, faulty(chk)), "is in fault: " + chk},
 		{"all faults are named", node("a", 100, faulty("x", "y")), "is in fault: x, y"},
 		{"a node that stops has no fault", node("a", 100, faulty(Stopping)), "is stopping"},
-		{"a non-voter cannot lead", node("a", 100, notVoter), "is not a voter"},
+		{"a non-voter cannot lead", node("a", 100, notVoter), "has not finished joining"},
 		{"not connected", node("a", 100, disconnected), "is not connected"},
 		{"not caught up", node("a", 100, behind), "has not caught up with the log"},
 		{"checks without result", node("a", 100, unready), "is waiting for the first result of its checks"},

@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/cards"
@@ -25,7 +26,7 @@ func findSplitVotes(found *verdict.List, s *state.State, reports map[string]heal
 			continue
 		}
 		p := found.Add(verdict.CardLayout, "", "%s", f.Text)
-		p.Interface, p.Fix = f.Interface, f.Fix
+		p.Interface, p.Fix = f.Interface, hint.Plain(f.Fix)
 	}
 }
 

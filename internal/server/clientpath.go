@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/clientpath"
@@ -52,7 +53,7 @@ func findMissingRoutes(found *verdict.List, n state.NodeRecord, live []state.Nod
 			version = "6"
 		}
 		p := found.Add(verdict.NoDefaultRoute, n.Name, "%s has no IPv%s default route, although %s has one, so its replies may not reach other subnets", n.Name, version, live[other].Name)
-		p.Fix = "restore the route on " + n.Name + "; to compare the nodes, run on both: ip -" + version + " route show default"
+		p.Fix = hint.Say("restore the route on %s", n.Name).Run("to compare the nodes, run on both", "ip -"+version+" route show default")
 	}
 }
 

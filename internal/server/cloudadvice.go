@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
@@ -65,7 +66,7 @@ func (srv *Server) findCloudListeners(found *verdict.List, s *state.State) {
 					kind = verdict.OwnerPortTranslated
 				}
 				problem := found.Add(kind, n.Name, "%s on %s "+translatedText, listenerOf(p), n.Name, netip.AddrPortFrom(p.Addr, p.Number))
-				problem.Fix, problem.Groups = fmt.Sprintf(translatedFix, p.Number), []string{t.Name}
+				problem.Fix, problem.Groups = hint.Say(translatedFix, p.Number), []string{t.Name}
 			} else if n.ID == srv.Node.Self().NodeID {
 				findBindAtBoot(found, n.Name, onLoopback, h.Ports)
 			}
@@ -93,7 +94,7 @@ func findBindAtBoot(found *verdict.List, node string, onLoopback []netip.Addr, p
 	for _, p := range ports {
 		if setting := sysctl.NonlocalBind(p.Addr.Is6()); slices.Contains(onLoopback, p.Addr) && sysctl.IsOff(setting) {
 			found.Add(verdict.BindAtBoot, node, "%s on %s listens on %s without ip_nonlocal_bind, so it may fail at the next boot",
-				listenerOf(p), node, netip.AddrPortFrom(p.Addr, p.Number)).Fix = "in a root shell on each node, run: " + sysctl.Command(setting+"=1")
+				listenerOf(p), node, netip.AddrPortFrom(p.Addr, p.Number)).Fix = hint.Run("in a root shell on each node, run", sysctl.Command(setting+"=1"))
 			return
 		}
 	}

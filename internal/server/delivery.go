@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/machine"
@@ -38,7 +39,7 @@ func (srv *Server) findUndelivered(found *verdict.List, s *state.State) {
 			kind = verdict.AddressUnverified
 		}
 		found.Add(kind, srv.Node.Self().Name, "not verified: %s", ignoredText(srv.Platform, unproven)).Fix =
-			fmt.Sprintf("let the provider's API move it (%s): raftvip set --cloud %s", srv.Platform.Page(), srv.Platform.Driver())
+			hint.Run(fmt.Sprintf("let the provider's API move it (%s)", srv.Platform.Page()), "raftvip set --cloud "+srv.Platform.Driver())
 		return
 	}
 	for _, ip := range unproven {

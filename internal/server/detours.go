@@ -5,6 +5,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/health"
@@ -21,7 +22,7 @@ func findDetours(found *verdict.List, s *state.State, live []state.NodeRecord, r
 			p := found.Add(verdict.NotAtAdvertised, to.Name, "%s advertises %s, but %s reaches it only at %s, so a failover may fail",
 				to.Name, to.Address, from.Name, display.Clean(detour.At))
 			mayBeNAT := !detour.Former && !reports[to.ID].Path.Untranslated
-			p.Fix = detourFix(from, to, reports, mayBeNAT)
+			p.Fix = hint.Plain(detourFix(from, to, reports, mayBeNAT))
 			if mayBeNAT || len(s.Nodes) > 2 { // a further voter can often bridge the loss of the detour
 				p.Severity = api.Warning
 			}

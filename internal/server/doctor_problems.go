@@ -25,7 +25,7 @@ func (srv *Server) addStatus(ctx context.Context, r *doctor.Report) {
 			r.Add(doctor.Finding{Check: doctor.CheckTiebreak, Node: r.Node, Result: doctor.OK, Seen: t.Setting + ": " + t.Promise})
 		}
 		for _, c := range srv.Tiebreaker.Cautions() {
-			r.Add(doctor.Finding{Check: doctor.CheckTiebreak, Node: r.Node, Result: doctor.Warn, Seen: c.What, Do: c.Fix})
+			r.Add(doctor.Finding{Check: doctor.CheckTiebreak, Node: r.Node, Result: doctor.Warn, Seen: c.What, Do: c.Fix.String()})
 		}
 	}
 	for _, g := range st.Groups {
@@ -61,7 +61,7 @@ func AddProblems(r *doctor.Report, st api.Status) {
 		if k.Check == "" && p.Severity == api.Warning || r.Daemon && (check == doctor.CheckAddress || check == doctor.CheckIdentity) {
 			continue
 		}
-		f := doctor.Finding{Check: check, Node: r.Node, Interface: p.Interface, Result: doctor.Warn, Code: p.Code, Seen: p.Text, Do: cmp.Or(p.Fix, "run raftvip status for details")}
+		f := doctor.Finding{Check: check, Node: r.Node, Interface: p.Interface, Result: doctor.Warn, Code: p.Code, Seen: p.Text, Do: cmp.Or(p.Fix.String(), "run raftvip status for details")}
 		if k.Fails || api.HealthState(p.Severity) == api.Outage {
 			f.Result = doctor.Fail
 		}
@@ -74,7 +74,7 @@ func AddProblems(r *doctor.Report, st api.Status) {
 func addOwnProblems(f *doctor.Facts, st api.Status) {
 	for _, p := range st.Problems {
 		k := verdict.KindOf(p)
-		out := doctor.Problem{Interface: p.Interface, Serious: k.Fails, Seen: p.Text, Do: p.Fix}
+		out := doctor.Problem{Interface: p.Interface, Serious: k.Fails, Seen: p.Text, Do: p.Fix.String()}
 		switch check := doctor.Check(k.Check); {
 		case check == doctor.CheckIdentity:
 			f.Identities = append(f.Identities, out)

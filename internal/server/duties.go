@@ -2,12 +2,12 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/health"
@@ -34,8 +34,8 @@ func (srv *Server) findLacks(found *verdict.List, s *state.State) {
 		}
 		p := found.Add(verdict.FileLacks, n.Name, "the file of %s lacks %s", n.Name, lack)
 		p.Groups = in
-		p.Fix = fmt.Sprintf("copy %s of %s to /etc/raftvip/raftvip.conf on %s, with its scripts; adapt the priority, then run there: raftvip reload",
-			lack.File, lack.Node, n.Name)
+		p.Fix = hint.Say("copy %s of %s to /etc/raftvip/raftvip.conf on %s, with its scripts", lack.File, lack.Node, n.Name).
+			Run("adapt the priority, then run on "+n.Name, "raftvip reload")
 	}
 }
 

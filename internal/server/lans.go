@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/advertise"
@@ -27,7 +28,7 @@ func findDifferentLANs(found *verdict.List, s *state.State, live []state.NodeRec
 			mover, fix := adviseLAN(a, b, ofA, ofB, reports)
 			p := found.Add(verdict.DifferentLANs, mover, "%s (%s) and %s (%s) advertise addresses on different LANs, so a failover may fail while either LAN is down",
 				a.Name, a.Address, b.Name, b.Address)
-			p.Fix = fix
+			p.Fix = hint.Plain(fix)
 			if len(s.Nodes) > 2 {
 				p.Severity = api.Warning
 			}

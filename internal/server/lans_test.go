@@ -66,7 +66,7 @@ func TestDifferentLANs(t *testing.T) {
 		findPathProblems(&found, s, reports)
 		switch {
 		case c.severity == "" && len(found) == 0:
-		case len(found) != 1 || found[0].Severity != c.severity || !strings.Contains(found[0].Fix, c.hint):
+		case len(found) != 1 || found[0].Severity != c.severity || !strings.Contains(found[0].Fix.String(), c.hint):
 			t.Errorf("%s: %+v, want the severity %q and a hint with %s", name, found, c.severity, c.hint)
 		}
 	}

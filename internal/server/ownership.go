@@ -77,17 +77,17 @@ func localView(in localKnowledge) ownershipView {
 	case !in.founded:
 		return ownershipView{known: true, why: "the cluster has not been bootstrapped yet"}
 	case in.leader == "" && in.quorum == "":
-		return ownershipView{why: fmt.Sprintf("no leader for %s; an election may be in progress", display.Duration(owner.RoundTime(in.searched)))}
+		return ownershipView{why: fmt.Sprintf("the nodes have not agreed on an owner for %s", display.Duration(owner.RoundTime(in.searched)))}
 	case in.leader == "" && in.noneCan:
-		return ownershipView{known: true, why: in.quorum + "; no node serves the addresses"}
+		return ownershipView{known: true, why: in.quorum}
 	case in.leader == "":
-		return ownershipView{why: in.quorum + "; this node owns nothing, and cannot tell whether another node does"}
+		return ownershipView{why: in.quorum + "; this node serves nothing"}
 	case in.owned && in.heard < in.lease:
 		return ownershipView{owner: in.leader, known: true}
 	case in.asked != nil && !errors.Is(in.asked, errNotAsked):
-		return ownershipView{why: fmt.Sprintf("%s is the leader, but has not confirmed that it owns the addresses: %s", in.leader, oneLine(in.asked))}
+		return ownershipView{why: fmt.Sprintf("the nodes have chosen %s, which has not confirmed that it owns the addresses: %s", in.leader, oneLine(in.asked))}
 	}
-	return ownershipView{why: in.leader + " is the leader, but has not reported that it owns the addresses"}
+	return ownershipView{why: "the nodes have chosen " + in.leader + ", which has not reported that it owns the addresses"}
 }
 
 // A changeWatch tracks when the leader or its term last changed.
@@ -168,7 +168,7 @@ func (srv *Server) viewNow(t GroupView, standing group.Standing, ask func(leader
 		}
 	}
 	if view := t.Owner.View(); standing.StandIn && view.Owning {
-		return srv.withOwnAddressFaults(t, ownershipView{owner: self.Name, known: true, why: self.Name + " stands in for its peer"})
+		return srv.withOwnAddressFaults(t, ownershipView{owner: self.Name, known: true, why: self.Name + " serves without its peer"})
 	}
 	in := localKnowledge{
 		phase: srv.Node.Phase(), founded: s.Founded(), heard: standing.Heard, lease: lease.Length(s.Heartbeat.Counted()),

@@ -58,7 +58,7 @@ func (srv *Server) viewWithoutPeer(t GroupView, seen ownershipView) ownershipVie
 		seen.owner, seen.known, seen.why = peer.Name, true, "its frames on the LAN show that"
 	case t.Group.Standing().LeaseUntil <= boottime.Now():
 		// The peer may have the third vote, or stand in.
-		seen.known, seen.why = peer.Stopped, tiebreak.Problems[0].What
+		seen.known, seen.why = peer.Stopped || peer.Gone, tiebreak.Problems[0].What
 	}
 	return seen
 }
@@ -172,5 +172,5 @@ func (srv *Server) refuseAlone() *state.Refusal {
 	if t == nil || t.Away == nil {
 		return nil
 	}
-	return state.Refuse(state.CodeNoLeader, t.Problems[0].Fix, "the cluster cannot be changed now: %s", display.Line(t.Problems[0].What))
+	return state.Refuse(state.CodeNoLeader, t.Problems[0].Fix.String(), "the cluster cannot be changed now: %s", display.Line(t.Problems[0].What))
 }

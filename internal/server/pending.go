@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/placement"
@@ -150,7 +151,7 @@ func (srv *Server) findPendingRemovals(found *verdict.List, s *state.State) {
 	all := srv.Reports.Seen()
 	for _, n := range s.SortedNodes() {
 		if p := all[n.ID].Removal; p != nil {
-			found.Add(verdict.RemovalPending, n.Name, "a removal on %s waits: %s", n.Name, display.Clean(p.What)).Fix = display.Clean(p.Fix)
+			found.Add(verdict.RemovalPending, n.Name, "a removal on %s waits: %s", n.Name, display.Clean(p.What)).Fix = hint.Plain(display.Clean(p.Fix))
 		}
 	}
 }

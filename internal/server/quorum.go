@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/server/outage"
@@ -30,9 +31,9 @@ const (
 )
 
 // noQuorumFix is what to do when there is no quorum.
-const noQuorumFix = "to get the addresses back, start the missing nodes; if they run, see their status, or give their new addresses to raftvip node peers; " +
+var noQuorumFix = hint.Plain("to get the addresses back, start the missing nodes; if they run, see their status, or give their new addresses to raftvip node peers; " +
 	"only if they are off and stay off, run raftvip recover (about 20 s; they must then join again); " +
-	"next time, let one leave first, or use VRRP (docs/recovery.md#the-last-of-three)"
+	"next time, let one leave first, or use VRRP (docs/recovery.md#the-last-of-three)")
 
 // A QuorumWatch logs, on every remaining node and once per change, that the cluster has no quorum
 // and which voters are missing.
@@ -42,9 +43,10 @@ type QuorumWatch struct {
 	mu sync.Mutex
 	// since is when there was last a leader, or when the watch began.
 	since time.Duration
-	// logged is the last warning logged, or "" once there is a leader again. noneCan is true if no
-	// node can own.
+	// logged is the last warning logged, or "" once there is a leader again. shown is its form for status.
+	// noneCan is true if no node can own.
 	logged   string
+	shown    string
 	loggedAt time.Duration
 	noneCan  bool
 	polledAt time.Duration
@@ -84,6 +86,18 @@ func (q quorumPoll) String() string {
 	return fmt.Sprintf("no quorum: %d of %d voters answer; missing: %s", q.voters-len(q.missing), q.voters, owner.ListOf(q.missing))
 }
 
+// plain is String for status, which avoids the terms of Raft.
+func (q quorumPoll) plain() string {
+	answer := fmt.Sprintf("%d of %d nodes answer", q.voters-len(q.missing), q.voters)
+	switch {
+	case q.led:
+		return "this node cannot hear the node that the others have chosen; " + answer
+	case !q.lost():
+		return "the nodes have not agreed on an owner, though " + answer
+	}
+	return fmt.Sprintf("no quorum: %s; missing: %s", answer, owner.ListOf(q.missing))
+}
+
 // led notes at now that there is a leader.
 func (q *QuorumWatch) led(now time.Duration, leader string) {
 	q.mu.Lock()
@@ -95,7 +109,7 @@ func (q *QuorumWatch) led(now time.Duration, leader string) {
 		q.now.Until = now
 		q.last, q.now = q.now, owner.QuorumLoss{}
 	}
-	q.since, q.logged, q.noneCan = now, "", false
+	q.since, q.logged, q.shown, q.noneCan = now, "", "", false
 }
 
 // leaderless returns for how long there has been no leader.
@@ -111,10 +125,10 @@ func (q *QuorumWatch) saw(now time.Duration, wall time.Time, s quorumPoll) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if text := s.String(); text != q.logged || s.lost() && now-q.loggedAt >= remindEvery {
-		q.logged, q.loggedAt, q.noneCan = text, now, s.noneCan()
+		q.logged, q.shown, q.loggedAt, q.noneCan = text, s.plain(), now, s.noneCan()
 		attrs := []any{"without_a_leader_for", owner.RoundTime(now - q.since)}
 		if s.lost() {
-			attrs = append(attrs, "hint", cmp.Or(s.fix, noQuorumFix))
+			attrs = append(attrs, "hint", cmp.Or(s.fix, noQuorumFix.String()))
 		}
 		q.log.Warn(text, attrs...)
 	}
@@ -149,7 +163,7 @@ func (q *QuorumWatch) Loss(now time.Duration) owner.QuorumLoss {
 func (q *QuorumWatch) state() (text string, noneCan bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.logged, q.noneCan
+	return q.shown, q.noneCan
 }
 
 // lost reports whether there is no quorum now.

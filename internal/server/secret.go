@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
@@ -62,7 +63,7 @@ func (srv *Server) findTrustProblems(found *verdict.List, s *state.State) {
 	}
 	if path, secret := srv.File.Config().Raft.SecretFile, srv.Node.Secret(); path != "" && secret.Generation() > 0 {
 		if written, err := pki.ReadSecretFile(path); err == nil && written != secret {
-			found.Add(verdict.SecretFileStale, here, "secret_file is out of date, so this node could not rejoin after losing its data directory").Fix = "to update it, in a root shell, run: raftvip secret show > " + path
+			found.Add(verdict.SecretFileStale, here, "secret_file is out of date, so this node could not rejoin after losing its data directory").Fix = hint.Run("to update it, in a root shell, run", "raftvip secret show > "+path)
 		}
 	}
 	own, now := srv.Node.External(), time.Now()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
@@ -86,7 +87,7 @@ func (srv *Server) findWrappers(found *verdict.List, s *state.State) {
 		instances := srv.Services.Wrapped(name)
 		if len(instances) > 0 && !tracksAny(names, instances) {
 			why, fix := service.WrapperCaveat(instances)
-			found.Add(verdict.ServiceWrapper, srv.Node.Self().Name, "service %s is a wrapper: %s", name, why).Fix = fix
+			found.Add(verdict.ServiceWrapper, srv.Node.Self().Name, "service %s is a wrapper: %s", name, why).Fix = hint.Plain(fix)
 		}
 	}
 }

@@ -385,9 +385,9 @@ func (srv *Server) hooks() []api.Hook {
 func SurvivalWarning(voters int) string {
 	switch voters {
 	case 1:
-		return "this cluster has one voter and cannot survive its failure; to add a second node, run: raftvip token create"
+		return "this cluster has one node and cannot survive its failure; to add a second node, run: raftvip token create"
 	case 2:
-		return "this cluster has two voters, and survives a failure only if both can own addresses and have a tie-breaker: see raftvip tiebreak show"
+		return "this cluster has two nodes, and survives a failure only if both can own addresses and have a tie-breaker: see raftvip tiebreak show"
 	}
 	return ""
 }

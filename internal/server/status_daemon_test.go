@@ -55,7 +55,7 @@ func TestStatusFollowsTheLossOfVoters(t *testing.T) {
 
 		n2.Kill()
 		st := awaitProblems(t, w, n1, "owner-unknown", "no-quorum")
-		if verdict.ExitCode(st.Problems) != 4 || !strings.Contains(st.Health.Reason, "missing: n2 and n3") || !strings.Contains(st.Problems[1].Fix, "raftvip recover") {
+		if verdict.ExitCode(st.Problems) != 4 || !strings.Contains(st.Health.Reason, "missing: n2 and n3") || !strings.Contains(st.Problems[1].Fix.String(), "raftvip recover") {
 			t.Errorf("with one of three voters: %+v", st.Problems)
 		}
 		refused(t, n1, api.PathDrain, api.DrainRequest{Node: "n1", Drained: true}, state.CodeNoLeader, "no quorum")

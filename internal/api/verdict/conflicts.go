@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/display"
 )
 
@@ -39,7 +40,7 @@ func (j *judge) addClaim(n api.Node, c api.Claim) *api.Problem {
 	switch {
 	case c.JoinedAs != "":
 		p := j.Add(pastConflict, n.Name, "%s; that machine has since joined as %s", c.Seen, c.JoinedAs)
-		p.Fix = ""
+		p.Fix = noFix
 		return p
 	case c.Member == "":
 		return j.addStranger(n, c, age)
@@ -47,7 +48,7 @@ func (j *judge) addClaim(n api.Node, c api.Claim) *api.Problem {
 		return j.Add(pastOverlap, n.Name, "%s and %s both answered for %s, last at %s", n.Name, c.Member, c.Address, display.UTC(c.Last))
 	}
 	p := j.Add(twoOwners, n.Name, "TWO NODES CLAIM %s: %s owns it, and %s", c.Address, n.Name, c.Seen)
-	p.Fix = "if keepalived on " + c.Member + " has this address, stop and disable it; otherwise, if this lasts, stop raftvip there, and check its interfaces"
+	p.Fix = hint.Say("if keepalived on %s has this address, stop and disable it; otherwise, if this lasts, stop raftvip there, and check its interfaces", c.Member)
 	return p
 }
 
@@ -63,9 +64,9 @@ func (j *judge) addStranger(n api.Node, c api.Claim, age time.Duration) *api.Pro
 	p := j.Add(kind, n.Name, "%s", text)
 	switch {
 	case j.Config.Migrated:
-		p.Fix = "that machine may still run keepalived: to print the line that migrates it, run: raftvip migrate; otherwise " + p.Fix
+		p.Fix = p.Fix.Under("that machine may still run keepalived: to print the line that migrates it, run: raftvip migrate; otherwise")
 	case len(j.VRRP) > 0, hasVRRPMAC(c):
-		p.Fix = "that machine may run keepalived or another VRRP router: make it agree with this cluster (docs/hybrid.md), or " + p.Fix
+		p.Fix = p.Fix.Under("that machine may run keepalived or another VRRP router: make it agree with this cluster (docs/hybrid.md), or")
 	}
 	return p
 }

@@ -25,7 +25,7 @@ func TestClaimOfAStranger(t *testing.T) {
 		tt.claim.Last = time.Now()
 		st.Nodes[0].Claims, st.Config.Migrated = []api.Claim{tt.claim}, tt.migrated
 		Judge(&st, time.Now(), nil)
-		if got := codesOf(st); got != tt.code || strings.Contains(st.Problems[0].Fix, "keepalived") != tt.namesKeepalived {
+		if got := codesOf(st); got != tt.code || strings.Contains(st.Problems[0].Fix.String(), "keepalived") != tt.namesKeepalived {
 			t.Errorf("%s: Judge finds %q with %q; want %q, and keepalived named: %v", name, got, st.Warnings, tt.code, tt.namesKeepalived)
 		}
 	}

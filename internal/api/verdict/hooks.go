@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/display"
 )
 
@@ -29,7 +30,7 @@ func masterHooks(j *judge) {
 			case h.Result != "":
 				p := j.addFailedMasterHook(n.Name, name, h.Result, h.Output)
 				if p.Groups = owned; h.Phase == api.HookRetrying {
-					p.Fix = `raftvip retries it; correct what "journalctl -u raftvip" shows on ` + n.Name
+					p.Fix = hint.Say(`raftvip retries it; correct what "journalctl -u raftvip" shows on %s`, n.Name)
 				}
 			case j.Tiebreak.IsRouted(): // see unfinishedHooks
 			case h.Phase == api.HookWaiting:

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/display"
 )
 
@@ -51,13 +52,15 @@ func (j *judge) drainedPeerIsOff() bool {
 	return j.peerAway() && !j.Tiebreak.Away.Runs && inMaintenance(j.member(j.Tiebreak.Away.Name))
 }
 
-// faultsFirst orders problems so that planned work never hides a fault in the first line.
-func faultsFirst(a, b api.Problem) int {
+// faultsFirst orders problems so that the first line has a fault before planned work, and a risk for clients now before a later one.
+func (j *judge) faultsFirst(a, b api.Problem) int {
 	rank := func(p api.Problem) int {
 		switch {
 		case p.Severity == warning:
-			return 2
+			return 3
 		case p.Planned:
+			return 2
+		case p.Severity == degraded && j.effectOf(p) == served:
 			return 1
 		}
 		return 0
@@ -85,8 +88,13 @@ func maintenanceIn(st *api.Status) *api.Maintenance {
 	return m
 }
 
-func undrainAdvice(node string) string {
-	return "when its maintenance is over, run: raftvip undrain " + node
+func undrainAdvice(node string) hint.Hint {
+	return hint.Run("when its maintenance is over, run", "raftvip undrain "+node)
+}
+
+// UndrainToServe is the advice for a drained node that could end an outage.
+func UndrainToServe(node string) hint.Hint {
+	return hint.Run("to let "+node+" serve, run", "raftvip undrain "+node)
 }
 
 // describeMaintenance returns the reason of a verdict that planned work explains.

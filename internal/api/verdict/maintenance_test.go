@@ -64,7 +64,7 @@ func TestOnlyWhatADrainExplainsIsMaintenance(t *testing.T) {
 		{"the owner's check fails", []func(status){serviceDown(1), func(s status) { s.Nodes[0].Checks[0].Terms[0].OK = false }},
 			"degraded: script chk fails on the owner lb1", false},
 		{"the witness is off", []func(status){silent(2)}, "degraded: the cluster survives no further loss: w is silent", false},
-		{"the witness has only just gone", []func(status){justSilent("w")}, "degraded: the cluster survives no further loss: 2 of 3 voters answer", false},
+		{"the witness has only just gone", []func(status){justSilent("w")}, "degraded: the cluster survives no further loss: 2 of 3 nodes answer", false},
 		{"the third node's service is down", []func(status){thirdCanOwn, serviceDown(1), serviceDown(2)}, "degraded: service haproxy is down on w", false},
 		{"its guard is off", []func(status){func(s status) { s.Nodes[1].Guard = "off" }},
 			"degraded: lb2 runs with guard off: if its daemon dies or freezes, two nodes may answer", false},
@@ -79,7 +79,7 @@ func TestOnlyWhatADrainExplainsIsMaintenance(t *testing.T) {
 			change(&st)
 		}
 		Judge(&st, time.Now(), nil)
-		if got := st.Health; got.String() != c.want || (got.Maintenance != nil) != c.maintenance {
+		if got := st.Health; worstCause(st) != c.want || (got.Maintenance != nil) != c.maintenance {
 			t.Errorf("lb2 is drained, and %s: Judge gives %q with maintenance %+v, want %q with maintenance %v", c.name, got, got.Maintenance, c.want, c.maintenance)
 		}
 	}

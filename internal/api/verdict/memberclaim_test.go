@@ -14,7 +14,7 @@ func TestClaimOfAMemberNamesKeepalivedFirst(t *testing.T) {
 	st := healthy()
 	st.Nodes[0].Claims = []api.Claim{{MAC: "02:00:00:00:00:02", Member: "lb2", Last: time.Now()}}
 	Judge(&st, time.Now(), nil)
-	if got := codesOf(st); got != "two-owners" || !strings.HasPrefix(st.Problems[0].Fix, want) {
+	if got := codesOf(st); got != "two-owners" || !strings.HasPrefix(st.Problems[0].Fix.String(), want) {
 		t.Errorf("Judge finds %q with %+v; want two-owners with the hint %q", got, st.Problems, want)
 	}
 }

@@ -1,16 +1,16 @@
 package verdict
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 )
 
 // removedFix is the next step on a node that was removed.
-var removedFix = state.RemovedRefusal(state.RemovedNode{}).Hint
+var removedFix = hint.Plain(state.RemovedRefusal(state.RemovedNode{}).Hint)
 
 // nextSteps replaces the general fixes that would mislead in this state. It runs after all rules.
 func nextSteps(j *judge) {
@@ -21,31 +21,42 @@ func nextSteps(j *judge) {
 		case wasRemoved && (p.Code == noCluster.code || p.Code == joining.code):
 			p.Fix = removedFix
 		case p.Code == ownerUnknown.code && (NoQuorum.In(j.List) || leftOut.In(j.List)): // their fixes bring the addresses back
-			p.Fix = ""
+			p.Fix = noFix
+		case p.Code == ownerUnknown.code && j.awaitsUndrain(): // no other node can be asked
+			p.Fix = noFix
 		case p.Code == voterSilent.code:
 			p.Fix = j.silentVoterFix(j.member(p.Node))
 		case p.Fix == oneVoter.fix && admitted >= 0:
 			p.Fix = admittedFix(j.Nodes[admitted])
 		case advisesRestart(*p) && j.needsDaemonOf(p.Node):
-			p.Fix = "a restart of raftvip on " + p.Node + " can interrupt clients now, because no other node could serve meanwhile; " + p.Fix
+			p.Fix = p.Fix.Under("a restart of raftvip on " + p.Node + " can interrupt clients now, because no other node could serve meanwhile;")
 		}
 	}
+}
+
+// awaitsUndrain reports whether the node that is left of a pair would serve after an undrain.
+func (j *judge) awaitsUndrain() bool {
+	return j.peerAway() && len(j.Tiebreak.Problems) > 0 && j.Tiebreak.Problems[0].Fix == UndrainToServe(j.Node.Name)
 }
 
 // silentVoterFix says how to bring a node of three or more back. It also covers an owner that has lost that node together
 // with its clients, and keeps its majority over another card. Beside a dead node a stop of the owner ends all service,
 // so that advice needs a sign, and comes last.
-func (j *judge) silentVoterFix(silent api.Node) string {
+func (j *judge) silentVoterFix(silent api.Node) hint.Hint {
 	if silent.Role == "witness" || silent.Drained || j.Cluster.Voters < 3 {
-		return ""
+		return noFix
 	}
-	fix := fmt.Sprintf("start %s or its daemon (systemctl start raftvip), or repair the link to it; "+
-		"if that machine is lost, run: raftvip token create --replace %[1]s", silent.Name)
+	fix := OrReplace(hint.Say("start %s or its daemon (systemctl start raftvip), or repair the link to it", silent.Name), silent.Name)
 	if couldOwn := len(silent.DrainedIn) == 0; couldOwn && j.leaderMayBeCutOff(silent) {
-		fix += fmt.Sprintf("; only if the daemon of %s runs and reaches another voter, but clients get no answer, "+
-			"run on %s: systemctl stop raftvip; start it again if no node takes over", silent.Name, j.Cluster.Leader)
+		fix = hint.Say("%s; only if the daemon of %s runs and reaches another node, but clients get no answer, "+
+			"run on %s: systemctl stop raftvip; start it again if no node takes over", fix, silent.Name, j.Cluster.Leader)
 	}
 	return fix
+}
+
+// OrReplace ends the advice for a silent node. The replacement counts as a risk, because it removes that node.
+func OrReplace(first hint.Hint, node string) hint.Hint {
+	return first.Risk("only if "+node+" is off for good, run", "raftvip token create --replace "+node)
 }
 
 // leaderMayBeCutOff reports whether the leader owns, and there is a sign that it may have lost its clients or its backends.
@@ -75,11 +86,11 @@ func (j *judge) needsDaemonOf(node string) bool {
 	return lacksVotes || j.Cluster.Voters > 1 && slices.ContainsFunc(j.Groups, lacksSuccessor)
 }
 
-func admittedFix(n api.Node) string {
+func admittedFix(n api.Node) hint.Hint {
 	if n.Alive {
-		return n.Name + " gets its vote when it has caught up; if this lasts, run: raftvip doctor"
+		return hint.Say("%s counts when it has caught up", n.Name).Run("if this lasts, run", "raftvip doctor")
 	}
-	return n.Name + " is admitted, but does not answer; to start its daemon, run on " + n.Name + ": systemctl enable --now raftvip"
+	return hint.Say("%s is admitted, but does not answer", n.Name).Run("to start its daemon, run on "+n.Name, "systemctl enable --now raftvip")
 }
 
 // FormerMember reports whether the node of a status was removed, or left out of a recovery. Its view of the cluster is out of date.

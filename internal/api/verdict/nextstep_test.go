@@ -17,7 +17,7 @@ func fixOf(t *testing.T, st api.Status, found List, k *Kind) string {
 	if at < 0 {
 		t.Fatalf("the problems are %s, want %s", codesOf(st), k.code)
 	}
-	return st.Problems[at].Fix
+	return st.Problems[at].Fix.String()
 }
 
 // A stop of the owner ends all service, unless the silent node can be elected and can own.
@@ -28,7 +28,7 @@ func TestHintStopsTheOwnerOnlyForASuccessor(t *testing.T) {
 	}
 	const replace = "raftvip token create --replace lb2"
 	start := []string{"systemctl start raftvip", replace}
-	stop := slices.Concat(start, []string{"reaches another voter", "run on lb1: systemctl stop raftvip", "start it again"})
+	stop := slices.Concat(start, []string{"reaches another node", "run on lb1: systemctl stop raftvip", "start it again"})
 	for name, tc := range map[string]struct {
 		found     List
 		answers   bool

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/display"
 )
 
@@ -26,10 +27,10 @@ func identities(j *judge) {
 			name = j.Nodes[i].Name
 		}
 		if f.Kind == identity.FindingSucceeded { // the expected result of a recovery
-			j.Add(leftOut, name, "%s %s: %s", name, effect, f.Text).Fix = f.Hint
+			j.Add(leftOut, name, "%s %s: %s", name, effect, f.Text).Fix = hint.Plain(f.Hint)
 			continue
 		}
-		j.Add(k, name, "IDENTITY PROBLEM: %s %s: %s", name, effect, f.Text).Fix = f.Hint
+		j.Add(k, name, "IDENTITY PROBLEM: %s %s: %s", name, effect, f.Text).Fix = hint.Plain(f.Hint)
 	}
 }
 
@@ -73,7 +74,7 @@ func members(j *judge) {
 		if len(n.Drift) > 0 {
 			p := j.Add(configDrift, n.Name, "%s: its file differs from the cluster (differences: %d)", n.Name, len(n.Drift))
 			if n.Name == j.Node.Name { // this status lists them
-				p.Fix = "correct that file if it is wrong; then run raftvip reload on " + n.Name
+				p.Fix = hint.Say("correct that file if it is wrong; then run raftvip reload on %s", n.Name)
 			}
 		}
 		if off := seconds(n.ClockOffset); off.Abs() > maxClockOffset {
@@ -117,7 +118,7 @@ func (j *judge) judgeDrops(n api.Node) {
 	}
 	p := j.Add(standbyDrops, n.Name, "%s: its guard keeps dropping packets of a virtual address that it does not own", n.Name)
 	if j.Tiebreak.IsRouted() {
-		p.Fix = "the network delivers to " + n.Name + ", or did so until lately; if this lasts, " +
-			`check the provider, and run the owner's hook again (docs/hooks.md, "Run a hook again")`
+		p.Fix = hint.Say("the network delivers to %s, or did so until lately; if this lasts, "+
+			`check the provider, and run the owner's hook again (docs/hooks.md, "Run a hook again")`, n.Name)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 )
 
 // unevenPorts finds a port that one node opens and another does not. One that all nodes close to each other is no sign of a mistake.
@@ -20,7 +21,7 @@ func unevenPorts(j *judge) {
 				where, when = "the owner "+n.Name, "now"
 			}
 			p := j.Add(portUnanswered, n.Name, "port %d answers on %s, but has never answered on %s, so clients may be unserved %s", port.Number, open, where, when)
-			p.Fix = fmt.Sprintf("open it in the firewall of %s; if it is closed to %s on purpose, run: raftvip service accept-closed %d", n.Name, port.From, port.Number)
+			p.Fix = hint.Say("open it in the firewall of %s", n.Name).Run("if it is closed to "+port.From+" on purpose, run", acceptClosed(port))
 		}
 	}
 }
@@ -40,4 +41,8 @@ func BehindTheAddress(p api.Problem) bool {
 	return slices.Contains([]*Kind{
 		ownerServiceDown, serviceDown, ownerPortClosed, portClosed, OwnerPortTranslated, PortTranslated, portUnanswered, NoDefaultRoute,
 	}, kinds[p.Code])
+}
+
+func acceptClosed(port api.Port) string {
+	return fmt.Sprint("raftvip service accept-closed ", port.Number)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/display"
 )
 
@@ -57,9 +58,9 @@ func voters(j *judge) {
 		switch {
 		case n.Alive, n.ReportAge < 0 && !votes(n):
 		case n.ReportAge < 0:
-			j.Add(k, n.Name, "%s has not reported to the leader yet", n.Name)
+			j.Add(k, n.Name, "%s has not reported yet", n.Name)
 		case n.Answers:
-			j.Add(k, n.Name, "%s answers this node, but has not reached the leader for %s", n.Name, age)
+			j.Add(k, n.Name, "%s answers this node, but has not reached %s for %s", n.Name, c.Leader, age)
 		default:
 			j.Add(k, n.Name, "%s has been silent for %s", n.Name, age)
 		}
@@ -74,7 +75,7 @@ func voters(j *judge) {
 	}
 	why := strings.Join(lost, ", ")
 	if 0 < c.Reachable && c.Reachable < c.Voters {
-		answer := fmt.Sprintf("%d of %d voters answer", c.Reachable, c.Voters)
+		answer := fmt.Sprintf("%d of %d nodes answer", c.Reachable, c.Voters)
 		j.Add(votersMissing, "", "%s; further failures tolerated: %d", answer, tolerates).Planned = j.onlyDrainedVotersLost()
 		why = cmp.Or(why, answer)
 	}
@@ -85,13 +86,13 @@ func voters(j *judge) {
 	case c.Voters == 1:
 		j.judgeOnlyVoter()
 	case c.Voters == 2 && j.Tiebreak == nil:
-		j.Add(twoVoters, "", "this cluster has two voters, and survives a failure only if both can own addresses and have a tie-breaker")
+		j.Add(twoVoters, "", "this cluster has two nodes, and survives a failure only if both can own addresses and have a tie-breaker")
 	default:
-		j.Add(noReserve, "", "the cluster of %d voters cannot survive the loss of one", c.Voters).Fix = "see the STATE of each node in raftvip status"
+		j.Add(noReserve, "", "the cluster of %d nodes cannot survive the loss of one", c.Voters).Fix = hint.Plain("see the STATE of each node in raftvip status")
 	}
 	for _, g := range j.Groups {
 		if 0 < g.Voters && g.Voters < c.Voters {
-			j.Add(groupLacksVoters, "", "group %s has only %d of %d voters so far; it tolerates fewer failures", g.Name, g.Voters, c.Voters).Groups = []string{g.Name}
+			j.Add(groupLacksVoters, "", "group %s has only %d of %d nodes so far; it tolerates fewer failures", g.Name, g.Voters, c.Voters).Groups = []string{g.Name}
 		}
 	}
 }
@@ -101,11 +102,11 @@ func (j *judge) judgeOnlyVoter() {
 	routers, allHybrid := j.hybridRouters()
 	switch {
 	case j.Config.Migrating:
-		j.Add(oneVoter, "", "%sthe migration is half done", j.besideVRRP()).Fix = "to print the line for the next machine, run: raftvip migrate"
+		j.Add(oneVoter, "", "%sthe migration is half done", j.besideVRRP()).Fix = hint.Run("to print the line for the next machine, run", "raftvip migrate")
 	case !allHybrid || slices.ContainsFunc(routers, lacksPeer):
-		p := j.Add(oneVoter, "", "%sthis cluster has one voter and cannot survive its failure", j.besideVRRP())
+		p := j.Add(oneVoter, "", "%sthis cluster has one node and cannot survive its failure", j.besideVRRP())
 		if allHybrid && len(j.Nodes) == 1 {
-			p.Fix = `check that the VRRP peer runs; this node hears it only as master, see docs/hybrid.md "Status"`
+			p.Fix = hint.Plain(`check that the VRRP peer runs; this node hears it only as master, see docs/hybrid.md "Status"`)
 		}
 	case slices.ContainsFunc(routers, func(v api.VirtualRouter) bool { return v.Up }):
 		j.backupUnknown(routers)
@@ -136,19 +137,23 @@ func standbys(j *judge) {
 		if len(unfit) == others && j.Cluster.Voters > 1 {
 			why := cmp.Or(strings.Join(unfit, "; "), "the other members are witnesses")
 			p := j.Add(noStandby, "", "no healthy node can take over from %s: %s", g.Owner, why)
-			p.Groups, p.Fix, p.Planned = []string{g.Name}, j.undrainFix(g), others > 0 && drained == others
+			p.Groups, p.Fix, p.Planned = []string{g.Name}, j.undrainFix(g, undrainAdvice), others > 0 && drained == others
 		}
 	}
 }
 
-// undrainFix returns the command that ends the drain of a node in a group, or "" if none is drained.
-func (j *judge) undrainFix(g api.Group) string {
+// undrainFix returns the advice for a node that is drained in a group. It prefers one that runs.
+func (j *judge) undrainFix(g api.Group, advice func(node string) hint.Hint) (fix hint.Hint) {
 	for _, n := range j.Nodes {
-		if n.Drained || slices.Contains(n.DrainedIn, g.Name) {
-			return undrainAdvice(n.Name)
+		switch {
+		case !n.Drained && !slices.Contains(n.DrainedIn, g.Name):
+		case n.Alive:
+			return advice(n.Name)
+		case fix.IsZero():
+			fix = undrainAdvice(n.Name)
 		}
 	}
-	return ""
+	return fix
 }
 
 // unfit says why a node would not serve a group's clients, or returns "".

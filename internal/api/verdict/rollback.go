@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 )
 
 // rollbacks names a recovery where nodes that were rolled back leave no member that could replace them.
@@ -27,15 +28,15 @@ func rollbacks(j *judge) {
 		j.List = slices.DeleteFunc(j.List, func(p api.Problem) bool { return slices.Contains(effects, kinds[p.Code]) })
 		for i, p := range j.List {
 			if kinds[p.Code] == identityConflict {
-				j.List[i].Fix = ""
+				j.List[i].Fix = noFix
 			}
 		}
 		p := j.Add(noOwner, "", "no node can own: %s were rolled back to snapshots", strings.Join(back, " and "))
-		p.Fix = "on one node, run: raftvip recover --i-know " + strings.Join(all, ",")
+		p.Fix = hint.Risk("on one node, run", "raftvip recover --i-know "+strings.Join(all, ","))
 	case isBack(j.Node.ID):
 		for i, p := range j.List {
 			if kinds[p.Code] == tiebreakUnready {
-				j.List[i].Fix = "see raftvip status on the peer; if that machine is lost for good, run here: raftvip recover"
+				j.List[i].Fix = hint.Plain("see raftvip status on the peer").Risk("if that machine is lost for good, run here", "raftvip recover")
 			}
 		}
 	}

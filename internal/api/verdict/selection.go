@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/check"
 )
 
@@ -72,19 +73,19 @@ func awaitsRole(v api.VirtualRouter) bool {
 }
 
 // separateFix advises "ownership separate" if the checks want the instances of one owner on different
-// nodes. Otherwise it returns "".
-func (j *judge) separateFix(g api.Group) string {
+// nodes.
+func (j *judge) separateFix(g api.Group) hint.Hint {
 	if g.Name != state.DefaultGroup {
-		return ""
+		return noFix
 	}
 	owner := j.member(g.Owner)
 	for _, other := range j.Nodes {
 		if here, there := passesOnlyOn(g, owner, other), passesOnlyOn(g, other, owner); other.Alive && here != "" && there != "" {
-			return fmt.Sprintf(`the checks want %s on %s and %s on %s; write "ownership separate" into the raft block on every node, and run: raftvip reload`,
-				here, owner.Name, there, other.Name)
+			return hint.Say("the checks want %s on %s and %s on %s", here, owner.Name, there, other.Name).
+				Run(`write "ownership separate" into the raft block on every node, and run`, "raftvip reload")
 		}
 	}
-	return ""
+	return noFix
 }
 
 // passesOnlyOn names an instance of a group whose checks pass on node a and fail on node b, or returns "".

@@ -11,6 +11,9 @@ import (
 
 // The rules in this file ask whether clients are served now.
 
+// notInCluster is the text of a node that has not joined. Its argument says what the node waits for.
+const notInCluster = "this node is not in a cluster: %s"
+
 func ownership(j *judge) {
 	leaderless := j.Cluster.Leader == "" && !j.Standalone && !slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.StandIn })
 	if leaderless {
@@ -18,10 +21,10 @@ func ownership(j *judge) {
 	}
 	switch phase := j.unlessFenced(cmp.Or(j.Removal, j.Phase)); {
 	case j.Phase != "" && leaderless:
-		j.Add(noCluster, j.Node.Name, "this node is not in a cluster: %s", phase)
+		j.Add(noCluster, j.Node.Name, notInCluster, phase)
 		return
 	case j.Phase != "":
-		j.Add(joining, j.Node.Name, "this node is not in a cluster: %s", phase)
+		j.Add(joining, j.Node.Name, notInCluster, phase)
 	}
 	groups, names := j.unowned(leaderless)
 	for i, g := range groups {
@@ -39,16 +42,17 @@ func ownership(j *judge) {
 			if g.Unknown {
 				k = vrrpOwnerUnknown
 			}
-			j.Add(k, "", "only %s can serve %s: %s", j.otherMaster(g.Addresses[0].Instance), named(g.Addresses), why).Groups = group
+			j.Add(k, "", "%s serves %s, and no node could take over: %s", j.otherMaster(g.Addresses[0].Instance), named(g.Addresses), why).Groups = group
 		case j.peerMayServeUnheard(unserved):
 			j.Add(vrrpNoOwner, "", "only a VRRP peer can serve %s, and this node cannot hear whether it does: %s", named(unserved), why).Groups = group
 		case g.Unknown && j.noneEligible(g):
-			j.Add(noneEligible, "", "no node serves %s: no node is eligible", named(unserved)).Groups = group
+			p := j.Add(noneEligible, "", "no node serves %s: no node is eligible", named(unserved))
+			p.Groups, p.Fix = group, cmp.Or(j.undrainFix(g, UndrainToServe), p.Fix)
 		case g.Unknown:
-			j.Add(ownerUnknown, "", "this node knows no owner of %s: %s", named(unserved), why).Groups = group
+			j.Add(ownerUnknown, "", "this node cannot tell who serves %s: %s", named(unserved), why).Groups = group
 		default:
 			p := j.Add(noOwner, "", "no node serves %s: %s", named(unserved), why)
-			p.Groups, p.Fix = group, j.undrainFix(g)
+			p.Groups, p.Fix = group, j.undrainFix(g, UndrainToServe)
 		}
 	}
 }
@@ -64,10 +68,10 @@ func (j *judge) judgeMasterless(g api.Group, instances, why string) *api.Problem
 	case g.Unknown && j.noneEligible(g):
 		return j.Add(noneEligible, "", "no node is the master of %s: no node is eligible", instances)
 	case g.Unknown:
-		return j.Add(ownerUnknown, "", "this node knows no master of %s: %s", instances, why)
+		return j.Add(ownerUnknown, "", "this node cannot tell who is the master of %s: %s", instances, why)
 	}
 	p := j.Add(noOwner, "", "no node is the master of %s: %s", instances, why)
-	p.Fix = j.undrainFix(g)
+	p.Fix = j.undrainFix(g, UndrainToServe)
 	return p
 }
 

@@ -11,45 +11,84 @@ import (
 
 // This file says which machines serve.
 
-// serving says which machines serve the addresses. Under tiebreak routed they only own them, because nothing
-// shows where the network delivers.
-func (j *judge) serving() string {
-	var machines []string
-	served := make(map[string][]api.Address)
-	note := func(machine string, a api.Address) {
-		machine = cmp.Or(j.otherMaster(a.Instance), machine)
-		if served[machine] == nil {
-			machines = append(machines, machine)
-		}
-		served[machine] = append(served[machine], a)
-	}
+// A holding is an address, with the machine that has it. machine is "" if this node cannot tell.
+type holding struct {
+	api.Address
+	group, machine string // an instance with "vrrp only" has no group
+}
+
+func (j *judge) holdings() (all []holding) {
 	for _, g := range j.Groups {
 		for _, a := range g.Addresses {
-			note(g.Owner, a)
+			all = append(all, holding{a, g.Name, j.holderOf(a.Instance, g)})
 		}
 	}
 	for _, v := range j.VRRP {
 		for _, a := range v.Addresses {
-			note(j.Node.Name, a)
+			h := holding{Address: a, machine: j.otherMaster(a.Instance)}
+			if v.Up {
+				h.machine = j.Node.Name
+			}
+			all = append(all, h)
 		}
 	}
-	verb := " serves "
+	return all
+}
+
+// holderOf names the machine that has an instance's addresses. Under vrrp hybrid, the owner has them only as the VRRP master.
+func (j *judge) holderOf(instance string, g api.Group) string {
+	isBackup := func(v api.VirtualRouter) bool { return v.Instance == instance && !v.Up }
+	switch master := j.otherMaster(instance); {
+	case master != "":
+		return master
+	case g.Owner == j.Node.Name && slices.ContainsFunc(j.VRRP, isBackup):
+		return ""
+	}
+	return cmp.Or(j.peerServing(g), g.Owner)
+}
+
+// serving says which machines serve the addresses.
+func (j *judge) serving() string {
+	return cmp.Or(j.servingOf(func(string) bool { return true }), "there is no virtual address")
+}
+
+// servingOf is serving for some groups, or "" if they have nothing to serve. Under tiebreak routed the machines only own
+// the addresses, because nothing shows where the network delivers.
+func (j *judge) servingOf(wanted func(group string) bool) string {
+	verb := "serves"
 	if j.Tiebreak.IsRouted() {
-		verb = " owns "
+		verb = "owns"
 	}
-	var parts []string
-	for _, m := range machines {
-		parts = append(parts, m+verb+named(served[m]))
-	}
+	parts := byMachine(slices.DeleteFunc(j.holdings(), func(h holding) bool { return !wanted(h.group) }), verb)
 	for _, g := range j.Groups {
-		if len(g.Addressless) > 0 {
-			parts = append(parts, cmp.Or(j.otherMaster(g.Addressless[0]), g.Owner)+" is the master of "+strings.Join(g.Addressless, ", "))
+		if len(g.Addressless) > 0 && wanted(g.Name) {
+			parts = append(parts, cmp.Or(j.otherMaster(g.Addressless[0]), g.Owner, "no known node")+" is the master of "+strings.Join(g.Addressless, ", "))
 		}
 	}
 	if len(parts) == 0 {
-		return "there is no virtual address"
+		return ""
 	}
 	return strings.Join(append(parts, j.unfinishedHooks()...), "; ")
+}
+
+// byMachine returns a clause for each machine.
+func byMachine(all []holding, verb string) (clauses []string) {
+	var machines []string
+	held := make(map[string][]api.Address)
+	for _, h := range all {
+		if held[h.machine] == nil {
+			machines = append(machines, h.machine)
+		}
+		held[h.machine] = append(held[h.machine], h.Address)
+	}
+	for _, m := range machines {
+		if m == "" {
+			clauses = append(clauses, CannotTell+" "+named(held[m]))
+		} else {
+			clauses = append(clauses, m+" "+verb+" "+named(held[m]))
+		}
+	}
+	return clauses
 }
 
 // unfinishedHooks names the owners' master hooks that still run under tiebreak routed. A provider may need a minute,

@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 )
 
 // The rules in this file ask whether the servers behind the addresses work. On an owner, a failure is an outage.
@@ -39,32 +40,32 @@ func (j *judge) judgeService(g api.Group, node string, s api.Service) {
 	if node == g.Owner && peer == "" && !j.servedByPredecessor(g) {
 		kind, where = ownerServiceDown, "the owner "+node
 	}
-	text, fix := fmt.Sprintf("service %s is down on %s", s.Name, where), "on "+node+", run: systemctl enable --now "+s.Name
+	text, fix := fmt.Sprintf("service %s is down on %s", s.Name, where), hint.Run("on "+node+", run", "systemctl enable --now "+s.Name)
 	switch {
 	case s.Full:
 		kind, text = serviceFull, fmt.Sprintf("new clients wait for service %s on %s: it is busy, full or blocked", s.Name, where)
-		fix = "look at its load, and its limit of connections or workers; only --check moves the addresses for this, see: raftvip set --help"
+		fix = hint.Plain("look at its load, and its limit of connections or workers").Run("only --check moves the addresses for this, see", "raftvip set --help")
 	case s.State != api.ServiceDown:
 		return
 	case s.Error != "":
-		text, fix = fmt.Sprintf("service %s cannot be tracked on %s", s.Name, where), s.Error+"; fix that on "+node+", or track another service"
+		text, fix = fmt.Sprintf("service %s cannot be tracked on %s", s.Name, where), hint.Say("%s; fix that on %s, or track another service", s.Error, node)
 	case s.Unbound != "":
 		text += ": it cannot listen on " + s.Unbound + " without ip_nonlocal_bind"
-		fix = "in a root shell on every node, run: " + s.BindCommand()
+		fix = hint.Run("in a root shell on every node, run", s.BindCommand())
 	case s.Cause == api.ServiceFailed:
-		text, fix = fmt.Sprintf("check %s fails on %s (%s)", s.Name, where, s.Detail), "see the log of that server on "+node
+		text, fix = fmt.Sprintf("check %s fails on %s (%s)", s.Name, where, s.Detail), hint.Say("see the log of that server on %s", node)
 	case s.Cause == api.ServiceHung:
 		text = fmt.Sprintf("service %s hangs on %s: its processes are stopped or frozen", s.Name, where)
-		fix = fmt.Sprintf("on %s, end any debugger, and run: systemctl thaw %s; systemctl kill --signal CONT %[2]s", node, s.Name)
+		fix = hint.Run("on "+node+", end any debugger, and run", fmt.Sprintf("systemctl thaw %s; systemctl kill --signal CONT %[1]s", s.Name))
 	case s.Cause == api.ServiceCrashed: // "start" does nothing if the unit has stayed active
-		text, fix = text+": it crashed or failed to start", fmt.Sprintf(`on %s, correct what "journalctl -n 30 -u %s" shows; then run: systemctl restart %[2]s`, node, s.Name)
+		text += ": it crashed or failed to start"
+		fix = hint.Run(fmt.Sprintf(`on %s, correct what "journalctl -n 30 -u %s" shows; then run`, node, s.Name), "systemctl restart "+s.Name)
 	case s.Cause == api.ServiceShutDown, s.Cause == api.ServiceStarting, s.Cause == api.ServiceRestarted: // no command helps
-		text, fix = text+": it "+s.Cause.Phrase(), ""
+		text, fix = text+": it "+s.Cause.Phrase(), noFix
 	case s.Cause != "":
 		text += ": it " + s.Cause.Phrase()
 	}
 	if peer != "" {
-		text = fmt.Sprintf("%s serves %s; %s", peer, named(g.Addresses), text)
 		fix = j.besideMasterHook(node, s, fix)
 	}
 	p := j.Add(kind, node, "%s", text)
@@ -88,5 +89,5 @@ func (j *judge) judgePort(g api.Group, n api.GroupNode, port api.Port) {
 	}
 	p := j.Add(kind, node, "port %d of %s on %s has stopped answering %s: %s", port.Number, port.Host, where, port.From, port.Detail)
 	p.Groups = []string{g.Name}
-	p.Fix = fmt.Sprintf("check the firewalls of %s and %s; if the port is closed to %[2]s on purpose, run: raftvip service accept-closed %[3]d", node, port.From, port.Number)
+	p.Fix = hint.Say("check the firewalls of %s and %s", node, port.From).Run("if the port is closed to "+port.From+" on purpose, run", acceptClosed(port))
 }

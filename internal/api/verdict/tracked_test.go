@@ -32,7 +32,7 @@ func TestClosedPortIsAnOutageUnlessTheKnockerIsInDoubt(t *testing.T) {
 func TestRestartingServiceGetsNoHint(t *testing.T) {
 	j := judge{Status: &api.Status{}}
 	j.judgeService(api.Group{}, "lb1", api.Service{Name: "haproxy", State: api.ServiceDown, Cause: api.ServiceRestarted})
-	if len(j.List) != 1 || j.List[0].Fix != "" {
+	if len(j.List) != 1 || j.List[0].Fix.String() != "" {
 		t.Errorf("the problems are %+v", j.List)
 	}
 }
@@ -40,7 +40,7 @@ func TestRestartingServiceGetsNoHint(t *testing.T) {
 func TestFailedServiceLeadsToItsJournal(t *testing.T) {
 	j := judge{Status: &api.Status{}}
 	j.judgeService(api.Group{}, "lb1", api.Service{Name: "haproxy", State: api.ServiceDown, Cause: api.ServiceCrashed})
-	if p := j.List[0]; !strings.Contains(p.Text, "failed to start") || !strings.Contains(p.Fix, "journalctl -n 30 -u haproxy") {
+	if p := j.List[0]; !strings.Contains(p.Text, "failed to start") || !strings.Contains(p.Fix.String(), "journalctl -n 30 -u haproxy") {
 		t.Errorf("the problem is %v", p)
 	}
 }

@@ -63,7 +63,7 @@ func Judge(st *api.Status, now time.Time, found List) {
 			st.Problems = append(st.Problems, p)
 		}
 	}
-	slices.SortStableFunc(st.Problems, faultsFirst)
+	slices.SortStableFunc(st.Problems, j.faultsFirst)
 	summarize(st)
 }
 
@@ -72,9 +72,12 @@ func sameSubject(a, b api.Problem) bool {
 	return (a.Node == "" || b.Node == "" || a.Node == b.Node) && (!a.Address.IsValid() || !b.Address.IsValid() || a.Address == b.Address)
 }
 
-// Complete judges the status of an older daemon, which sends its warnings as text and no problems.
+// Complete judges the status of an older daemon, which sends no summary, or even its warnings as text and no problems.
 func Complete(st *api.Status, now time.Time) {
 	if st.Problems != nil {
+		if st.Health.Summary == "" {
+			st.Health.Summary = (&judge{Status: st}).summary()
+		}
 		return
 	}
 	var sent List
@@ -103,14 +106,14 @@ func summarize(st *api.Status) {
 		}
 	}
 	j := judge{Status: st}
-	if len(causes) == 0 {
-		st.Health = api.Health{State: api.Healthy, Reason: j.serving()}
-		return
+	st.Health = api.Health{State: api.Healthy, Reason: j.serving()}
+	if len(causes) > 0 {
+		st.Health = api.Health{State: causes[0].State, Reason: causes[0].Reason, Causes: causes, Maintenance: maintenanceIn(st)}
 	}
-	st.Health = api.Health{State: causes[0].State, Reason: causes[0].Reason, Causes: causes, Maintenance: maintenanceIn(st)}
 	if m := st.Health.Maintenance; m != nil {
 		st.Health.Reason = j.describeMaintenance(m)
 	}
+	st.Health.Summary = j.summary()
 }
 
 // ExitCode returns the exit code of raftvip status: the first that a problem has, in the

@@ -196,14 +196,14 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"no-standby cannot-add", 0, "degraded: no healthy node can take over from lb1: lb2 WHY", missing(1)},
 		{"no-standby announcer-not-ready", 0, "degraded: no healthy", all(missing(1), announcer(1, api.Announcer{Unready: "denied"}))},
 		{"announcer-fails", 0, "degraded: announcer cloud aws fails for web on the owner lb1: WHY", announcer(0, api.Announcer{Wanted: true, Error: "WHY"})},
-		{"last-majority", 0, "degraded: the cluster survives no further loss: 2 of 3 voters answer", func(s status) { s.Cluster.Reachable, s.Cluster.Tolerates = 2, new(0) }},
+		{"last-majority", 0, "degraded: the cluster survives no further loss: 2 of 3 nodes answer", func(s status) { s.Cluster.Reachable, s.Cluster.Tolerates = 2, new(0) }},
 		{"last-majority voter-silent", 0, "degraded: the cluster survives no further loss: w is silent", func(s status) { s.Nodes[2].Alive, s.Cluster.Tolerates = false, nil }},
 		{"voter-silent", 0, "degraded: w has been silent for 5s", func(s status) { s.Nodes[2].Alive, s.Nodes[2].ReportAge, s.Cluster.Voters = false, 5, 5 }},
-		{"voters-missing", 0, "degraded: 4 of 5 voters answer; further failures tolerated: 1", func(s status) { s.Cluster.Voters, s.Cluster.Reachable = 5, 4 }},
+		{"voters-missing", 0, "degraded: 4 of 5 nodes answer; further failures tolerated: 1", func(s status) { s.Cluster.Voters, s.Cluster.Reachable = 5, 4 }},
 		{"disk-fault last-majority", 0, "degraded: w CANNOT WRITE", func(s status) { s.Nodes[2].DiskFault, s.Cluster.Tolerates = "full", new(0) }},
-		{"one-voter", 0, "degraded: this cluster has one voter", func(s status) { s.Cluster = api.Cluster{Leader: "lb1", Voters: 1} }},
-		{"two-voters", 0, "degraded: this cluster has two voters", func(s status) { s.Cluster = api.Cluster{Leader: "lb1", Voters: 2} }},
-		{"no-reserve", 0, "degraded: the cluster of 3 voters cannot survive the loss of one", func(s status) { s.Cluster.Tolerates = new(0) }},
+		{"one-voter", 0, "degraded: this cluster has one node", func(s status) { s.Cluster = api.Cluster{Leader: "lb1", Voters: 1} }},
+		{"two-voters", 0, "degraded: this cluster has two nodes", func(s status) { s.Cluster = api.Cluster{Leader: "lb1", Voters: 2} }},
+		{"no-reserve", 0, "degraded: the cluster of 3 nodes cannot survive the loss of one", func(s status) { s.Cluster.Tolerates = new(0) }},
 		{"tiebreak-not-ready", 0, "degraded: WHAT", pair(false)},
 		{"tiebreak-not-ready", 0, "degraded: WHAT", all(pair(false), leaderless, func(s status) { s.Groups[0].StandIn = true })},
 		{"identity-conflict no-standby", 1, "degraded: IDENTITY PROBLEM: lb2 cannot vote or own addresses: TEXT", func(s status) { s.Findings = []identity.Finding{{Node: "id-lb2", Text: "TEXT"}} }},
@@ -233,8 +233,8 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"one-voter", 0, "degraded", all(alone(api.VirtualRouter{Master: peer}), addressWithoutVRRP)},
 		{"one-voter", 0, "degraded: lb1 serves 192.0.2.10, and the VRRP router 192.0.2.2 has resigned",
 			alone(api.VirtualRouter{Up: true, Priority: 150, LastMaster: peer, LastMasterLost: true})},
-		{"service-down", 0, "degraded: the VRRP router 192.0.2.2 serves 192.0.2.10; service haproxy is down on lb1", all(peerServes, dead)},
-		{"service-down", 0, "degraded: a VRRP router serves", all(dead, func(s status) { s.Node.Name, s.Groups[0].Nodes[0].VRRPBackupOf = "w", []string{"web"} })},
+		{"service-down", 0, "degraded: service haproxy is down on lb1", all(peerServes, dead)},
+		{"service-down", 0, "degraded: service haproxy is down on lb1", all(dead, func(s status) { s.Node.Name, s.Groups[0].Nodes[0].VRRPBackupOf = "w", []string{"web"} })},
 		{"owner-service-down", 0, "outage", all(dead, func(s status) { s.Node.Name = "w" })},
 		{"owner-service-down", 0, "outage", all(peerServes, dead, addressWithoutVRRP)},
 		{"owner-service-down", 0, "outage", all(peerServes, dead, func(s status) { s.Node.Name, s.VRRP[0].Master = "lb2", &api.VRRPMaster{Node: "lb1"} })},
@@ -245,10 +245,10 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"startup-delay", 0, "degraded: lb2 is in its start-up delay", func(s status) { s.Groups[0].Nodes[1].DelayedIn = []string{"web"} }},
 		{"vrrp-fault", 0, "degraded: web is in fault on lb1", func(s status) { s.VRRP = []api.VirtualRouter{{Instance: "web", Mode: "hybrid", State: "fault"}} }},
 		{"check-fails vrrp-only", 0, "degraded: script chk fails on the VRRP master lb1", plain(api.VirtualRouter{State: "master", Up: true, Check: failed}, "present")},
-		{"vrrp-peer-no-owner", 5, "degraded: only the VRRP router 192.0.2.2 can serve 192.0.2.10: WHY", all(nobody, peerServes)},
+		{"vrrp-peer-no-owner", 5, "degraded: the VRRP router 192.0.2.2 serves 192.0.2.10, and no node could take over: WHY", all(nobody, peerServes)},
 		{"vrrp-peer-no-owner vrrp-fault one-voter", 5, "degraded: only a VRRP peer can serve 192.0.2.10", all(migrating(api.VirtualRouter{State: "fault", Deaf: true}), nobody)},
 		{"vrrp-peer-no-owner vrrp-fault one-voter", 5, "degraded: only a VRRP peer can serve 192.0.2.10", all(alone(api.VirtualRouter{State: "fault", Deaf: true}), nobody)},
-		{"vrrp-peer-owner-unknown", 6, "degraded: only the VRRP router", all(unknown, peerServes)},
+		{"vrrp-peer-owner-unknown", 6, "degraded: the VRRP router", all(unknown, peerServes)},
 		{"not-removed", 7, "degraded: lb2: WHY", trouble("lb2", api.TroubleStray, netip.Addr{})},
 		{"duplicate-node-ip", 7, "degraded: SEEN", func(s status) {
 			s.Nodes[0].AddressClaims = []api.Claim{{Seen: "SEEN", Last: now.Add(-9 * time.Minute)}}
@@ -258,9 +258,9 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"no-cluster", 4, "unknown: this node is not in a cluster: WHY", func(s status) { *s = api.Status{Phase: "WHY"} }},
 		{"no-cluster", 4, "unknown: WHY", all(leaderless, nobody, func(s status) { s.Groups[0].Addresses = nil })},
 		{"joining owner-unknown", 6, "unknown: this node is not in a cluster: WHY", all(unknown, func(s status) { s.Phase = "WHY" })},
-		{"owner-unknown", 6, "unknown: this node knows no owner of 192.0.2.10: WHY", unknown},
-		{"owner-unknown no-leader", 4, "unknown: this node knows no owner of 192.0.2.10: WHY", all(leaderless, unknown)},
-		{"owner-unknown no-leader", 4, "unknown: this node knows no owner of 192.0.2.10 and 2 more addresses: WHY", all(leaderless, unknown, func(s status) {
+		{"owner-unknown", 6, "unknown: this node cannot tell who serves 192.0.2.10: WHY", unknown},
+		{"owner-unknown no-leader", 4, "unknown: this node cannot tell who serves 192.0.2.10: WHY", all(leaderless, unknown)},
+		{"owner-unknown no-leader", 4, "unknown: this node cannot tell who serves 192.0.2.10 and 2 more addresses: WHY", all(leaderless, unknown, func(s status) {
 			s.Groups = slices.Repeat(s.Groups, 3)
 		})},
 		{"no-vrrp-master vrrp-only", 0, "unknown: this node has not heard a VRRP master of 192.0.2.10", plain(api.VirtualRouter{}, "absent")},
@@ -292,8 +292,11 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		st := healthy()
 		tt.change(&st)
 		Judge(&st, now, nil)
-		if exit := ExitCode(st.Problems); codesOf(st) != tt.codes || exit != tt.exit || !strings.HasPrefix(st.Health.String(), tt.first) || len(st.Warnings) != len(st.Problems) {
-			t.Errorf("got  [%s] %d %s\nwant [%s] %d %s", codesOf(st), exit, st.Health, tt.codes, tt.exit, tt.first)
+		if exit := ExitCode(st.Problems); codesOf(st) != tt.codes || exit != tt.exit || !strings.HasPrefix(worstCause(st), tt.first) || len(st.Warnings) != len(st.Problems) {
+			t.Errorf("got  [%s] %d %s\nwant [%s] %d %s", codesOf(st), exit, worstCause(st), tt.codes, tt.exit, tt.first)
+		}
+		if !saysWhoServes.MatchString(st.Health.String()) {
+			t.Errorf("[%s] the first line does not say who serves: %s", tt.codes, st.Health)
 		}
 		for _, p := range st.Problems {
 			seen[p.Code] = true

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/check"
 )
 
@@ -70,7 +71,7 @@ func masterless(j *judge) {
 		})
 		if len(unserved) > 0 {
 			p := j.Add(noVRRPMaster, g.Owner, "no VRRP master of %s is heard, and the owner %s is still a backup", named(unserved), g.Owner)
-			p.Groups, p.Fix = []string{g.Name}, "to see what it waits for, run on "+g.Owner+": raftvip status --verbose"
+			p.Groups, p.Fix = []string{g.Name}, hint.Run("to see what it waits for, run on "+g.Owner, "raftvip status --verbose")
 		}
 	}
 }
@@ -110,18 +111,18 @@ func rolesBesidePeers(j *judge) {
 func (j *judge) judgeStayingBackup(v api.VirtualRouter) {
 	p := j.Add(vrrpStaysBackup, j.Node.Name, "%s does not take %s back from the VRRP router %s: a service has failed here, and the hooks may have given that router newer data",
 		j.Node.Name, v.Instance, v.Master.Address)
-	p.Fix = "when " + j.Node.Name + " works and has the newest data, run there: systemctl restart raftvip"
+	p.Fix = hint.Risk("when "+j.Node.Name+" works and has the newest data, run there", restartDaemon)
 }
 
 // besideMasterHook amends the fix of a service that is down on a VRRP backup. If a hook starts that service, a start by hand
 // would run it on both machines.
-func (j *judge) besideMasterHook(node string, s api.Service, fix string) string {
+func (j *judge) besideMasterHook(node string, s api.Service, fix hint.Hint) hint.Hint {
 	hasHook := slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.HasMasterHook })
 	startsUnit := !s.IsCheck() && (s.Cause == "" || s.Cause == api.ServiceStopped || s.Cause == api.ServiceCrashed)
 	if !hasHook || !startsUnit {
 		return fix
 	}
-	return fmt.Sprintf("if a hook starts %s, leave it stopped on %s, which fails back with: systemctl restart raftvip; otherwise, %s", s.Name, node, fix)
+	return fix.Under(fmt.Sprintf("if a hook starts %s, leave it stopped on %s, which fails back with: %s; otherwise,", s.Name, node, restartDaemon))
 }
 
 // backupUnknown says what a master knows of the peer that it has preempted.

@@ -21,7 +21,7 @@ func TestAdviceBesideAVRRPPeer(t *testing.T) {
 		"a hook may start it":   {api.VirtualRouter{Master: peer, HasMasterHook: true}, stopped, "if a hook starts haproxy, leave it stopped on lb1", "newer data"},
 		"the node stays backup": {api.VirtualRouter{Master: peer, StaysBackup: true}, nil, "run there: systemctl restart raftvip", "haproxy"},
 		"a steady peer":         {api.VirtualRouter{Up: true, Priority: 150, LastMaster: peer, LastMasterBest: 40}, nil, "VRRP does not show", "lowered"},
-		"a failing peer":        {api.VirtualRouter{Up: true, Priority: 150, LastMaster: peer, LastMasterBest: 100}, nil, "from 100 to 40, so its check may be failing", "one voter"},
+		"a failing peer":        {api.VirtualRouter{Up: true, Priority: 150, LastMaster: peer, LastMasterBest: 100}, nil, "from 100 to 40, so its check may be failing", "one node"},
 	} {
 		st := healthy()
 		tt.router.Instance, tt.router.Mode, tt.router.Entitled = "web", "hybrid", true

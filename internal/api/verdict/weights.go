@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/check"
 )
 
@@ -95,9 +96,9 @@ func weakChecks(j *judge) {
 			p := j.Add(weakCheck, best.node, "%s can never move %s: its failure costs %s %d of priority, but %s is %d behind",
 				w.name, named(g.Addresses), best.node, w.cost, next.node, lead)
 			p.Groups = []string{g.Name}
-			p.Fix = fmt.Sprintf("give it weight -%d on all nodes, or no weight, and run: raftvip reload", min(lead/w.instances+weightMargin, maxWeight))
+			p.Fix = hint.Run(fmt.Sprintf("give it weight -%d on all nodes, or no weight, and run", min(lead/w.instances+weightMargin, maxWeight)), "raftvip reload")
 			if w.ignored {
-				p.Fix = "no weight counts at priority 255; remove the weight on " + best.node + ", and run there: raftvip reload"
+				p.Fix = hint.Plain("no weight counts at priority 255").Run("remove the weight on "+best.node+", and run there", "raftvip reload")
 			}
 		}
 	}

@@ -38,7 +38,7 @@ func TestCheckThatCanNeverMoveTheAddressIsNamedWithAWeightThatWould(t *testing.T
 		check, fix, _ := strings.Cut(tt.want, " ")
 		switch p := st.Problems; {
 		case tt.want == "" && len(p) == 0:
-		case tt.want == "" || len(p) != 1 || p[0].Code != "weak-check" || !strings.Contains(p[0].Text, check+" can never move") || !strings.Contains(p[0].Fix, fix):
+		case tt.want == "" || len(p) != 1 || p[0].Code != "weak-check" || !strings.Contains(p[0].Text, check+" can never move") || !strings.Contains(p[0].Fix.String(), fix):
 			t.Errorf("%s: %v, want %q", name, p, tt.want)
 		}
 	}

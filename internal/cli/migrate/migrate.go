@@ -433,7 +433,7 @@ func (m *Migration) enter(ctx context.Context, swaps bool) (complete bool, err e
 }
 
 func (m *Migration) awaitVote(ctx context.Context) error {
-	return m.awaitStatus(ctx, "this node votes and can own the addresses", fit)
+	return m.awaitStatus(ctx, "this node is a full member and can own the addresses", fit)
 }
 
 func (m *Migration) stage(ctx context.Context, to config.Stage) error {

@@ -196,8 +196,8 @@ func TestFirstMachineRollsBackUnlessRaftvipCanTakeOver(t *testing.T) {
 	for want, spoil := range map[string]func(*api.Status){
 		"here is in fault":          inFault,
 		"waiting for its disk":      func(st *api.Status) { st.Phase = "waiting for its disk" },
-		"has no leader":             func(st *api.Status) { st.Cluster.Leader = "" },
-		"has no vote":               func(st *api.Status) { st.Nodes[0].Role = "nonvoter" },
+		"have not agreed":           func(st *api.Status) { st.Cluster.Leader = "" },
+		"has not caught up":         func(st *api.Status) { st.Nodes[0].Role = "nonvoter" },
 		"the file differs":          func(st *api.Status) { st.Config.Drift = []string{"the file differs"} },
 		"hears no VRRP master of V": func(st *api.Status) { st.VRRP[0].Master = nil },
 		"another password": func(st *api.Status) {

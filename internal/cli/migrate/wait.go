@@ -89,9 +89,9 @@ func (m *Migration) awaitStatus(ctx context.Context, what string, conditions ...
 func fit(st api.Status) error {
 	switch n := self(st); {
 	case st.Cluster.Leader == "":
-		return errors.New("the cluster has no leader")
+		return errors.New("the nodes have not agreed on an owner")
 	case n.Role != "voter":
-		return errors.New("this node has no vote")
+		return errors.New("this node has not caught up")
 	case len(st.Config.Drift) > 0:
 		return errors.New(st.Config.Drift[0])
 	case !standsBy(n):

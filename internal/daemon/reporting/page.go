@@ -29,7 +29,7 @@ const maxPageConns = 256
 func (o *Observers) Page() http.Handler {
 	s := statuspage.Source{
 		Status: o.Server.StatusHere, History: o.Server.History, Alive: func() error { return nil },
-		Changed: func() <-chan struct{} { return nil }, Outages: o.outages.All,
+		Changed: func() <-chan struct{} { return nil }, Outages: &o.outages,
 	}
 	if o.Node != nil {
 		s.Changed, s.Alive = o.Node.Changed, o.alive

@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
@@ -66,7 +67,7 @@ func (w *Waiting) now() api.Status {
 	var found verdict.List
 	if noCluster {
 		problem := found.Add(verdict.NoIdentity, st.Node.Name, "this node is not in a cluster: %s", st.Phase)
-		problem.Fix = cmp.Or(keepalived.MigrateHint(w.keepalived()), problem.Fix)
+		problem.Fix = cmp.Or(hint.Plain(keepalived.MigrateHint(w.keepalived())), problem.Fix)
 	}
 	verdict.Judge(&st, time.Now(), found)
 	return st

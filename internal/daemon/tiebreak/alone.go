@@ -5,10 +5,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
+	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/pair"
 )
 
@@ -17,6 +21,10 @@ import (
 // survivorFacts say what a node does without its peer.
 type survivorFacts struct {
 	sighting pair.Sighting
+	// silence is the age of the peer's last report, or 0 without one.
+	silence time.Duration
+	// peerGone means that this node has the evidence on which it would take over on a LAN.
+	peerGone bool
 	// serving means that the node answers for some address.
 	serving bool
 	// hindrance says why it could not, or is "". drained is one such reason.
@@ -53,7 +61,13 @@ func (s *Service) survivorFacts() survivorFacts {
 			out.newcomer = n.Name
 		}
 	}
-	heard := slices.ContainsFunc(s.node.Reports(), func(r cluster.SeenReport) bool { return r.NodeID == peer })
+	reports := s.node.Reports()
+	last := slices.IndexFunc(reports, func(r cluster.SeenReport) bool { return r.NodeID == peer })
+	heard := last >= 0
+	if heard {
+		out.silence = reports[last].Age
+	}
+	out.peerGone = s.lan.PeerIsGone() && s.lan.Hindrance() == nil
 	out.joinsByFile, out.mayHaveMoved = len(s.cfg.File().Raft.Peers) > 0, !heard || self.Address != s.node.Advertise()
 	if s.withoutLAN() {
 		out.hindrance, out.cloudFacts = s.cloudHindrance()
@@ -94,97 +108,115 @@ func (s *Service) someGroup(holds func(id string, v pair.View) bool) bool {
 	return false
 }
 
-// alone describes a node whose peer does not respond.
+// alone describes a node whose peer does not respond. The first line of status adds who serves.
 func (d *description) alone(t state.Tiebreak) {
 	d.Away = &api.AwayPeer{Name: d.peer, Stopped: d.status.Peer.Stopping && !d.sighting.Runs, Runs: d.sighting.Runs, Serves: d.sighting.Serves}
+	d.Away.Gone = t.Mode == state.TiebreakLAN && d.peerGone && !d.Away.Runs
 	d.Away.Unreplaced = (d.heldBack && !d.Away.Stopped || d.deleted != "") && !d.serving
 	d.Away.MayServe = d.cutOff && !d.Away.Stopped
-	peer := d.peer + " does not respond"
-	start := d.startOrReplace()
-	recover := fmt.Sprintf("start %s; only if it is lost permanently, run: raftvip recover", d.peer)
-	switch {
-	case d.Away.Runs:
-		peer = d.peer + " runs, but no connection to it works"
-		start = "check that both nodes still have their own addresses; then open the daemons' port between the nodes, or repair that link; see: raftvip doctor" + d.stopOwner()
-	case d.Away.Stopped:
-		peer = d.peer + " was stopped"
-		if d.newcomer == "" {
-			start = "start raftvip on " + d.peer + " again: systemctl enable --now raftvip"
-		}
-	}
+	peer, start := d.absence(), d.howToReturn()
+	recover := hint.Say("start %s", d.peer).Risk("only if it is lost permanently, run", "raftvip recover")
+	hindered := func(fix hint.Hint, why string) { d.problem(fix, "%s, and %s cannot take over: %s", peer, d.self, why) }
+	const restart = "systemctl restart raftvip"
 	onLAN, holds := t.Mode.StandsIn(), d.Holder == d.self
 	switch {
 	case len(d.Away.Serves) > 0 && !d.serving:
-		d.problem(start, "%s serves the addresses, but no connection to it works", d.peer)
+		d.problem(start, "%s runs, but no connection to it works", d.peer)
 	case d.deleted != "" && !d.serving:
-		d.problem(fmt.Sprintf("create the address again on the machine of %s, which then takes over by itself", d.self),
+		d.problem(hint.Say("create the address again on the machine of %s, which then takes over by itself", d.self),
 			"%s, and the provider has deleted an address: %s", peer, d.deleted)
 	case d.lost && !d.unfit:
-		d.problem(fmt.Sprintf("repair the connection between the nodes; only if %s is off, take them back with: systemctl restart raftvip", d.peer),
+		d.problem(hint.Plain("repair the connection between the nodes").Risk("only if "+d.peer+" is off, take them back with", restart),
 			"%s, and the provider has moved the addresses away from %s", peer, d.self)
 	case d.unseen:
-		d.problem(fmt.Sprintf("that list may lag; only if clients get no answer and %s is off, run: systemctl restart raftvip", d.peer),
-			"%s; %s stands in for it, but the provider still lists the addresses on another machine", peer, d.self)
-	case holds && (d.serving || d.empty):
-		d.problem(start, "%s; %s serves alone", peer, d.self)
-	case onLAN && (d.serving || d.empty):
-		d.problem(start, "%s; %s stands in for it", peer, d.self)
+		d.Away.Unconfirmed = true
+		d.problem(hint.Plain("that list may lag").Risk("only if clients get no answer and "+d.peer+" is off, run", restart),
+			"%s, and the provider still lists the addresses on another machine", peer)
+	case (onLAN || holds) && (d.serving || d.empty):
+		d.problem(start, "%s", d.lastingAbsence())
 	case (onLAN || holds) && d.drained:
-		d.problem("raftvip undrain "+d.self, "%s, and %s is drained", peer, d.self)
+		d.problem(verdict.UndrainToServe(d.self), "%s, and %s is drained", peer, d.self)
+		return // no other step is as quick
+	case (onLAN || holds) && !d.Away.Runs && d.unselected:
+		hindered(hint.Say("start %s; or make sure that it is off, and promote the application on %s so that the check passes", d.peer, d.self), d.hindrance)
 	case (onLAN || holds) && !d.Away.Runs && d.unfit:
-		fix := fmt.Sprintf("repair that on %s, or start %s", d.self, d.peer)
-		if d.unselected {
-			fix = fmt.Sprintf("start %s; or make sure that it is off, and promote the application on %s so that the check passes", d.peer, d.self)
-		}
-		d.problem(fix, "%s, and %s cannot stand in: %s", peer, d.self, d.hindrance)
+		hindered(hint.Say("repair that on %s, or start %s", d.self, d.peer), d.hindrance)
 	case !d.Away.Runs && d.despite != "":
-		d.problem(fmt.Sprintf("fix that, or start %s; only if %[1]s is off, serve despite %[2]s with: systemctl restart raftvip", d.peer, d.despite),
-			"%s, and %s cannot stand in: %s", peer, d.self, d.hindrance)
+		hindered(hint.Say("fix that, or start %s", d.peer).Risk(fmt.Sprintf("only if %s is off, serve despite %s with", d.peer, d.despite), restart), d.hindrance)
 	case onLAN && !d.Away.Runs && d.waive != "":
-		d.problem(fmt.Sprintf("start %s or the gateway; or serve without both, at the risk of two owners if %[1]s is only cut off: %s", d.peer, d.waive),
-			"%s, and %s cannot stand in: %s", peer, d.self, d.hindrance)
+		hindered(hint.Say("start %s or the gateway; or serve without both, at the risk of two owners if %[1]s is only cut off: %s", d.peer, d.waive), d.hindrance)
 	case onLAN && !d.Away.Runs:
-		d.problem(fmt.Sprintf("fix that, or start %s; only if %[1]s is off for good, run: raftvip node remove %[1]s --force", d.peer),
-			"%s, and %s cannot stand in: %s", peer, d.self, cmp.Or(d.hindrance, "it has no carrier, or another machine answers for the addresses"))
+		hindered(hint.Say("fix that, or start %s", d.peer).Risk("only if "+d.peer+" is off for good, run", d.removal()),
+			cmp.Or(d.hindrance, "it has no carrier, or another machine answers for the addresses"))
 	case onLAN, holds:
 		d.problem(start, "%s, and %s serves no address", peer, d.self)
 	case d.Holder == d.peer:
-		d.problem(recover, "%s waits for %s, which holds the third vote and may have newer data", d.self, d.peer)
+		d.problem(recover, "%s waits for %s, which the tie-breaker has chosen, and which may have newer data", d.self, d.peer)
 	default:
-		d.problem(recover, "%s, and %s has not obtained the third vote", peer, d.self)
+		d.problem(recover, "%s, and the tie-breaker has not let %s take over", peer, d.self)
 	}
 	switch last := &d.Problems[len(d.Problems)-1]; {
 	case t.Mode == state.TiebreakRegister && !d.Away.Stopped && !d.drained: // a register does not show whether the peer runs
-		last.Fix = fmt.Sprintf("if %s runs, repair the link to it, or give each node a working address of the other with raftvip node peers; otherwise %s", d.peer, last.Fix)
+		last.Fix = last.Fix.Under("if " + d.peer + " runs, repair the link to it, or give each node a working address of the other with raftvip node peers; otherwise")
 	case d.mayHaveMoved:
-		last.Fix = fmt.Sprintf("if both nodes have new addresses, give that of %s to raftvip node peers; otherwise %s", d.peer, last.Fix)
+		last.Fix = last.Fix.Under("if both nodes have new addresses, give that of " + d.peer + " to raftvip node peers; otherwise")
 	}
 }
 
-// stopOwner continues the hint for daemons that cannot connect. No hand-over is possible then, whatever keeps the clients out.
-func (d *description) stopOwner() string {
+// absence says what is known of the peer.
+func (d *description) absence() string {
+	switch {
+	case d.Away.Runs:
+		return d.peer + " runs, but no connection to it works"
+	case d.Away.Stopped:
+		return d.peer + " was stopped"
+	}
+	return d.peer + " does not respond"
+}
+
+// lastingAbsence is absence with its length, if this node knows it.
+func (d *description) lastingAbsence() string {
+	if d.Away.Runs || d.Away.Stopped || d.silence < time.Second {
+		return d.absence()
+	}
+	return d.peer + " has not responded for " + display.Duration(d.silence.Round(time.Second))
+}
+
+// howToReturn says how the pair gets its second node back. A machine that has joined, or will by its file, cannot use a token.
+func (d *description) howToReturn() hint.Hint {
+	start := hint.Say("start %s", d.peer)
+	if d.serving {
+		start = hint.Say("start %s; until then, there is no further failover", d.peer)
+	}
+	switch {
+	case d.Away.Runs:
+		return d.orStopOwner(hint.Plain("check that both nodes still have their own addresses; then open the daemons' port between the nodes, or repair that link").
+			Run("see", "raftvip doctor"))
+	case d.newcomer != "":
+		return start.Risk(fmt.Sprintf("or, to put %s in its place, switch %s off for good and run", d.newcomer, d.peer), d.removal())
+	case d.Away.Stopped:
+		return start.Run("if that machine is on, run on "+d.peer, "systemctl enable --now raftvip")
+	case d.joinsByFile:
+		return hint.Say("%s; a replacement with its name and address joins by itself", start).
+			Risk("for any other replacement, switch "+d.peer+" off for good and run", d.removal())
+	}
+	return verdict.OrReplace(start, d.peer)
+}
+
+func (d *description) removal() string { return "raftvip node remove " + d.peer + " --force" }
+
+// orStopOwner continues the hint for daemons that cannot connect. No hand-over is possible then, whatever keeps the clients out.
+func (d *description) orStopOwner(first hint.Hint) hint.Hint {
 	owner := "the owner of their address"
 	switch peerServes := len(d.Away.Serves) > 0; {
 	case !d.serving && !peerServes:
-		return ""
+		return first
 	case !peerServes:
 		owner = d.self
 	case !d.serving:
 		owner = d.peer
 	}
-	return "; if clients get no answer, run on " + owner + ": systemctl stop raftvip"
-}
-
-// startOrReplace says what to do about a silent peer. A machine that has joined, or will by its file, cannot use a token.
-func (d *description) startOrReplace() string {
-	remove := fmt.Sprintf("switch %s off for good and run: raftvip node remove %[1]s --force", d.peer)
-	switch {
-	case d.newcomer != "":
-		return fmt.Sprintf("start %s; or, to let %s vote in its place, %s", d.peer, d.newcomer, remove)
-	case d.joinsByFile:
-		return fmt.Sprintf("start %s, or a replacement with its name and address; for any other replacement, %s", d.peer, remove)
-	}
-	return fmt.Sprintf("start %s; to replace it for good, switch it off and run: raftvip token create --replace %[1]s", d.peer)
+	return first.Risk("if clients get no answer, run on "+owner, "systemctl stop raftvip")
 }
 
 // RefuseRemoval refuses to remove a peer that may be standing in, now or later. This node would become the only

@@ -199,8 +199,8 @@ func TestPairWithAStoredOwnerIsTestedAgainAndKeepsIt(t *testing.T) {
 				p.LAN.Set(faults)
 				dt.Must[api.Tiebreak](p.owner, api.PathTiebreakSet, api.TiebreakRequest{Setting: "owner"})
 				time.Sleep(30 * time.Second)
-				if got := p.standby.Status().Tiebreak; got.Setting != "owner" || !strings.Contains(got.Problems[0].Fix, advice) ||
-					strings.Contains(got.Problems[0].Fix, "passes its test") == faults.Split {
+				if got := p.standby.Status().Tiebreak; got.Setting != "owner" || !strings.Contains(got.Problems[0].Fix.String(), advice) ||
+					strings.Contains(got.Problems[0].Fix.String(), "passes its test") == faults.Split {
 					p.t.Fatalf("%+v", got)
 				}
 			})

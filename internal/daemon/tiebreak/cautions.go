@@ -5,6 +5,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/pair/lan"
 )
@@ -21,8 +22,8 @@ func (f facts) cautions() []api.TiebreakProblem {
 	d, names := description{facts: f}, []string{f.self, f.peer}
 	for i, port := range []string{f.status.Own.Preflight.Guest, f.status.Peer.Preflight.Guest} {
 		if port != "" && f.asksGateway() {
-			d.problem("name a host outside both machines with raftvip tiebreak set lan gateway ADDRESS; "+
-				"or accept two owners in a split: raftvip tiebreak set lan gateway none",
+			d.problem(hint.Plain("name a host outside both machines with raftvip tiebreak set lan gateway ADDRESS").
+				Risk("or accept two owners in a split", "raftvip tiebreak set lan gateway none"),
 				"the gateway %s is a guest of %s (bridge port %s): if that machine dies, %s loses both and is silent", f.gateway, names[i], port, names[1-i])
 		}
 	}

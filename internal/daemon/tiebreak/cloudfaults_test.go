@@ -237,7 +237,7 @@ func TestStandbyWithAFailingCheckInTheCloud(t *testing.T) {
 			p.failCheck(p.b)
 			p.a.PowerOff()
 			time.Sleep(10 * time.Second)
-			namesRestart := func(found api.Problem) bool { return strings.Contains(found.Fix, "systemctl restart raftvip") }
+			namesRestart := func(found api.Problem) bool { return strings.Contains(found.Fix.String(), "systemctl restart raftvip") }
 			if problems := p.b.Status().Problems; !slices.ContainsFunc(problems, namesRestart) {
 				p.t.Errorf("the status does not name the restart: %+v", problems)
 			}
@@ -402,7 +402,7 @@ func TestSurvivorNamesAnAddressThatWasDeletedWithItsPeer(t *testing.T) {
 		for _, after := range []time.Duration{5 * time.Second, 10 * time.Minute} { // before and after a preflight
 			time.Sleep(after)
 			p.says(p.b, api.Outage, "no such address")
-			if first := p.b.Status().Problems[0]; warns(p.b, "must reach the provider") || !strings.Contains(first.Fix, "create the address again") {
+			if first := p.b.Status().Problems[0]; warns(p.b, "must reach the provider") || !strings.Contains(first.Fix.String(), "create the address again") {
 				p.t.Errorf("after %v, the status has %+v", after, p.b.Status().Problems)
 			}
 		}
@@ -466,7 +466,7 @@ func TestStandInReportsAMoveThatNoReadShows(t *testing.T) {
 			if time.Sleep(20 * time.Second); warns(p.b, stillListed) {
 				p.t.Error("the status advises a restart, after which the node would need the API")
 			}
-			p.says(p.b, api.Degraded, "stands in")
+			p.says(p.b, api.Degraded, "n1 has not responded for")
 		},
 		"the list catches up": func(p cloudPair) {
 			p.Cloud.Assign(daemontest.VIP, p.b.Name)

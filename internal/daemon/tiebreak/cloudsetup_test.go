@@ -73,8 +73,8 @@ func TestSingleWriterInTheCloudIsNotToldToDropItsGuard(t *testing.T) {
 			p.t.Errorf("tiebreak set cloud returns %v, and hints %q", err, api.HintOf(err))
 		}
 		for _, problem := range p.a.Status().Tiebreak.Problems {
-			if !strings.HasPrefix(problem.Fix, "name a register") {
-				p.t.Errorf("the hint is %q", problem.Fix)
+			if !strings.HasPrefix(problem.Fix.String(), "name a register") {
+				p.t.Errorf("the hint is %q", problem.Fix.String())
 			}
 		}
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/pair"
@@ -17,11 +18,15 @@ const (
 	registerFix = "name a register: raftvip tiebreak set ssh://USER@HOST/DIR (docs/pair.md)"
 	ownerFix    = `run "raftvip tiebreak set %s", or ` + registerFix
 	emptyFix    = "lan needs a virtual address; add one, or " + registerFix
-	waitFix     = "wait a moment before you stop either node"
 	seeLimits   = " (docs/safety.md#pairs)"
 	// claimShare is the part of the heartbeat timeout that an owner has to claim the vote: from the
 	// claim at 0.57 to the end of its lease at 0.9.
 	claimShare = 1.0 / 3
+)
+
+var (
+	waitFix   = hint.Plain("wait a moment before you stop either node")
+	retestFix = hint.Plain(`fix that, and test it with "raftvip tiebreak show"`)
 )
 
 // facts are what one node knows about the tie-breaker.
@@ -77,7 +82,7 @@ type description struct {
 	onlyRegister, lacksLAN bool
 }
 
-func (d *description) problem(fix, format string, args ...any) {
+func (d *description) problem(fix hint.Hint, format string, args ...any) {
 	d.Problems = append(d.Problems, api.TiebreakProblem{What: display.Line(fmt.Sprintf(format, args...)), Fix: fix})
 }
 
@@ -100,16 +105,16 @@ func describe(f facts) api.Tiebreak {
 	d.risks(t)
 	d.Ready = len(d.Problems) == 0
 	if f.fileFault != "" {
-		d.problem("fix that and run raftvip reload", "the tie-breaker in the file of %s is not in force: %s", f.self, f.fileFault)
+		d.problem(hint.Plain("fix that and run raftvip reload"), "the tie-breaker in the file of %s is not in force: %s", f.self, f.fileFault)
 	}
 	if remark := cmp.Or(f.status.Own.Preflight.Remark, f.status.Peer.Preflight.Remark); remark != "" {
-		d.problem(`fix that, and test it with "raftvip tiebreak show"`, "%s", remark)
+		d.problem(retestFix, "%s", remark)
 	}
 	for _, n := range d.Nodes {
 		if claim := time.Duration(n.Claim * float64(time.Second)); n.Claim > claimShare*f.timeout.Seconds() {
 			fits := time.Duration(float64(claim)/claimShare).Truncate(100*time.Millisecond) + 100*time.Millisecond
-			d.problem(fmt.Sprintf("use a closer register or a faster disk, or run: raftvip set --timeout %s", fits),
-				"%s needs %s to claim the third vote, so its addresses pause when the standby fails", n.Name, display.Duration(claim.Round(time.Millisecond)))
+			d.problem(hint.Run("use a closer register or a faster disk, or run", "raftvip set --timeout "+fits.String()),
+				"%s needs %s for a claim at the register, so its addresses pause when the standby fails", n.Name, display.Duration(claim.Round(time.Millisecond)))
 		}
 	}
 	return d.Tiebreak
@@ -150,12 +155,12 @@ func (d *description) nodes(t state.Tiebreak) {
 // risks finds the reasons why one node could not go on without the other.
 func (d *description) risks(t state.Tiebreak) {
 	s, usual := d.status, string(cmp.Or(d.usual, state.TiebreakLAN))
-	fix := fmt.Sprintf(ownerFix, usual)
+	fix := hint.Say(ownerFix, usual)
 	switch {
 	case d.empty:
-		fix = emptyFix
+		fix = hint.Plain(emptyFix)
 	case d.addressless != "":
-		fix = d.fixWithoutLAN()
+		fix = hint.Plain(d.fixWithoutLAN())
 	}
 	switch {
 	case t.Mode == state.TiebreakOff:
@@ -164,7 +169,7 @@ func (d *description) risks(t state.Tiebreak) {
 		d.alone(t)
 	case !s.Complete || !s.Recorded(s.Pair) || t != d.setting.Effective():
 		d.Pending = true
-		d.problem("start both nodes, and "+waitFix, "the tie-breaker is not in force yet, so the pair needs both nodes")
+		d.problem(waitFix.Under("start both nodes, and"), "the tie-breaker is not in force yet, so the pair needs both nodes")
 		// A node that starts reports no series until it has synced its record.
 		noOlderSeries := cmp.Or(s.Own.Series, s.Pair.Series) == s.Pair.Series && cmp.Or(s.Peer.Series, s.Pair.Series) == s.Pair.Series
 		if unchanged := s.Complete && t == d.setting.Effective() && noOlderSeries; unchanged {
@@ -172,38 +177,40 @@ func (d *description) risks(t state.Tiebreak) {
 		}
 	case t.Mode == state.TiebreakOwner && d.NoLAN != "":
 		d.Pending = d.Holder == ""
-		d.problem(d.fixWithoutLAN(), "if %s fails, the other node cannot take over (tiebreak owner): %s", cmp.Or(d.Holder, "the owner"), d.NoLAN)
+		d.problem(hint.Plain(d.fixWithoutLAN()), "if %s fails, the other node cannot take over (tiebreak owner): %s", cmp.Or(d.Holder, "the owner"), d.NoLAN)
 	case d.NoLAN != "":
-		d.problem(d.fixWithoutLAN(), "if the master of %s fails, the other node cannot take over (tiebreak lan): %s", d.addressless, d.NoLAN)
+		d.problem(hint.Plain(d.fixWithoutLAN()), "if the master of %s fails, the other node cannot take over (tiebreak lan): %s", d.addressless, d.NoLAN)
 	case t.Mode == state.TiebreakOwner && d.choosing && d.lanFault != "":
 		d.Pending = d.Holder == ""
-		fix = "fix that, and the pair switches to " + usual + " within a minute; or " + registerFix
+		fix = hint.Say("fix that, and the pair switches to %s within a minute; or %s", usual, registerFix)
 		if d.onlyRegister || d.lacksLAN {
-			fix = registerFix
+			fix = hint.Plain(registerFix)
 		}
 		d.problem(fix, "if %s fails, the other node cannot take over (tiebreak owner): %s", cmp.Or(d.Holder, "the owner"), d.lanFault)
 	case t.Mode == state.TiebreakOwner:
 		d.Pending = d.choosing && d.fileFault == "" || d.Holder == ""
 		if t, err := config.ParseTiebreak(d.lanPassed); err == nil && t.Mode == state.TiebreakLAN { // the peer may have sent it
-			fix = "the LAN passes its test; to survive the loss of either node, run: raftvip tiebreak set " + t.String()
+			passes, command := hint.Plain("the LAN passes its test"), "raftvip tiebreak set "+t.String()
+			fix = passes.Run("to survive the loss of either node, run", command)
+			fix.Harmless = t.Gateway != state.NoGateway // a split would then have two owners
 		} else if d.lanFault != "" {
-			fix = usual + " fails its test (" + display.Line(d.lanFault) + "); name a register: raftvip tiebreak set ssh://USER@HOST"
+			fix = hint.Say("%s fails its test (%s)", usual, display.Line(d.lanFault)).Run("name a register", "raftvip tiebreak set ssh://USER@HOST")
 		}
 		d.problem(fix, "if %s fails, the other node cannot take over (tiebreak owner)", cmp.Or(d.Holder, "the owner"))
 	}
 	for i, n := range d.Nodes {
 		switch {
 		case n.Fault != "" && s.Away:
-			d.problem(`fix that, and test it with "raftvip tiebreak show"`, "%s cannot use the tie-breaker: %s", n.Name, n.Fault)
+			d.problem(retestFix, "%s cannot use the tie-breaker: %s", n.Name, n.Fault)
 		case n.Fault != "":
-			d.problem(`fix that, and test it with "raftvip tiebreak show"`, "%s could not go on without %s: %s", n.Name, d.Nodes[1-i].Name, n.Fault)
+			d.problem(retestFix, "%s could not go on without %s: %s", n.Name, d.Nodes[1-i].Name, n.Fault)
 		}
 	}
 	if len(d.Problems) == 0 {
 		d.settling(t)
 	}
 	if d.inside {
-		d.problem("put the register on a third machine", "the register is on a node of the pair or behind a virtual address, so it fails when it is needed")
+		d.problem(hint.Plain("put the register on a third machine"), "the register is on a node of the pair or behind a virtual address, so it fails when it is needed")
 	}
 }
 

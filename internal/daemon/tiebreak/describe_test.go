@@ -42,8 +42,8 @@ func TestDescribe(t *testing.T) {
 		"the peer is a round behind": {register, func(f *facts) { f.status.Own.Round++ }, false, "not caught up"},
 		"the register is on a node":  {register, func(f *facts) { f.inside = true }, false, "third machine"},
 		"the holder is away":         {owner, func(f *facts) { f.status.Away = true }, false, "raftvip recover"},
-		"a stand-in":                 {lan, func(f *facts) { f.status.Away, f.serving = true, true }, false, "lb1 stands in for it"},
-		"a hindered standby":         {lan, func(f *facts) { f.status.Away, f.hindrance = true, "ARP is blocked" }, false, "lb1 cannot stand in: ARP is blocked"},
+		"a stand-in":                 {lan, func(f *facts) { f.status.Away, f.serving = true, true }, false, "lb2 does not respond"},
+		"a hindered standby":         {lan, func(f *facts) { f.status.Away, f.hindrance = true, "ARP is blocked" }, false, "lb1 cannot take over: ARP is blocked"},
 		"a distant register":         {register, func(f *facts) { f.status.Own.Preflight.Took = 370 * time.Millisecond }, true, "raftvip set --timeout 1.2s"},
 	} {
 		f := healthy(tt.mode)
@@ -61,7 +61,7 @@ func TestSingleWriterIsRecognisedByCodeOrOldWording(t *testing.T) {
 	} {
 		f := healthy(state.TiebreakOwner)
 		f.choosing, f.status.Peer.Preflight = true, pair.PreflightOf(0, err)
-		if got := describe(f).Problems[0].Fix; got != registerFix {
+		if got := describe(f).Problems[0].Fix.String(); got != registerFix {
 			t.Errorf("%v: the hint is %q", err, got)
 		}
 	}

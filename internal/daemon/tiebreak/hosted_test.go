@@ -330,7 +330,7 @@ func TestNoDaemonChoosesRouted(t *testing.T) {
 				time.Sleep(3 * time.Minute)
 				for _, m := range p.Machines {
 					got := m.Status().Tiebreak
-					if got.Mode != "owner" || got.NoLAN == "" || got.SuitsRouted != tt.suits || !strings.Contains(got.Problems[0].Fix, tt.fix) {
+					if got.Mode != "owner" || got.NoLAN == "" || got.SuitsRouted != tt.suits || !strings.Contains(got.Problems[0].Fix.String(), tt.fix) {
 						p.t.Errorf("%v has %+v; want tiebreak owner, SuitsRouted %v and the hint %q", m, got, tt.suits, tt.fix)
 					}
 				}
@@ -446,7 +446,7 @@ func TestHelperWithoutAnAddressLeavesTheLANToTheOthers(t *testing.T) {
 				t.Fatalf("join would set routed: %+v", got)
 			}
 		}
-		if got := second.Status().Tiebreak; got.Mode != "lan" || !strings.Contains(got.Problems[0].Fix, "tiebreak set routed") {
+		if got := second.Status().Tiebreak; got.Mode != "lan" || !strings.Contains(got.Problems[0].Fix.String(), "tiebreak set routed") {
 			t.Errorf("the pair has %+v, want lan with a hint about routed", got)
 		}
 	})

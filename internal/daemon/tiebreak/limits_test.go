@@ -86,7 +86,7 @@ func TestLoneNodeCanDoWithoutItsGateway(t *testing.T) {
 					}
 					boot := dead.PowerOff()
 					p.expect(nil, time.Hour, p.set(dt.LANFaults{GatewayOff: true}))
-					if hint := lone.Status().Tiebreak.Problems[0].Fix; !strings.HasSuffix(hint, ": raftvip tiebreak set "+none) {
+					if hint := lone.Status().Tiebreak.Problems[0].Fix.String(); !strings.HasSuffix(hint, ": raftvip tiebreak set "+none) {
 						p.t.Errorf("the hint: %s", hint)
 					}
 					p.expect(lone, 2*timeout, func() { set(p, lone, none) })

@@ -29,7 +29,7 @@ func TestPeerThatHearsNoProbeIsExplained(t *testing.T) {
 				time.Sleep(20 * time.Second)
 				for _, m := range w.Machines {
 					got := m.Status().Tiebreak.Problems
-					if len(got) == 0 || !strings.Contains(got[0].What, c.cause) || !strings.HasPrefix(got[0].Fix, c.fix) {
+					if len(got) == 0 || !strings.Contains(got[0].What, c.cause) || !strings.HasPrefix(got[0].Fix.String(), c.fix) {
 						t.Errorf("%v has the problems %+v; want %q with the hint %q", m, got, c.cause, c.fix)
 					}
 				}

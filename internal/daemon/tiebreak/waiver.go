@@ -129,7 +129,7 @@ func (s *Service) awaitStandIn(ctx context.Context) api.Tiebreak {
 	defer cancel()
 	for first := true; s.waived() && !s.survivorFacts().serving && wait.Sleep(waiting, inForcePoll) == nil; first = false {
 		if first {
-			api.Progress(ctx, "waiting until this node stands in")
+			api.Progress(ctx, "waiting until this node takes over")
 		}
 	}
 	return s.Test(ctx)

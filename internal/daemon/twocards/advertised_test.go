@@ -67,7 +67,7 @@ func TestHintOfADetourNamesTheCableThatIsOut(t *testing.T) {
 				time.Sleep(30 * time.Second)
 				want := strings.Replace(want, "STANDBY", s.standby.Name, 1)
 				detours := slices.DeleteFunc(s.owner.Status().Problems, func(p api.Problem) bool { return p.Code != verdict.NotAtAdvertised.Code() })
-				if len(detours) != 2 || slices.ContainsFunc(detours, func(p api.Problem) bool { return !strings.Contains(p.Fix, want) }) {
+				if len(detours) != 2 || slices.ContainsFunc(detours, func(p api.Problem) bool { return !strings.Contains(p.Fix.String(), want) }) {
 					t.Errorf("the status has the detours %+v; want two with the hint %q", detours, want)
 				}
 			})

@@ -45,7 +45,7 @@ func TestAnsibleChangesARunningClusterSafely(t *testing.T) {
 	// With one of four voters away, the role must not restart another.
 	c.run(c.machines[1], "systemctl stop raftvip")
 	c.eventually("the cluster to miss it", func() error {
-		_, err := best.Must(c.ctx, "raftvip status 2>&1 | grep '4 voters, 3 reachable'")
+		_, err := best.Must(c.ctx, "raftvip status 2>&1 | grep '4 nodes, 3 reachable'")
 		return err
 	})
 	if out, err := c.play("--limit lb1 -e raftvip_retries=1 -e raftvip_package_file=" + quickDeb(t, "1.2")); err == nil || !strings.Contains(out, "can spare a voter") {

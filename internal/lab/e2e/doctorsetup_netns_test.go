@@ -49,7 +49,7 @@ func TestDoctorWhileTheDaemonWaits(t *testing.T) {
 	n := newCluster(t, setup{nodes: 1, unprobed: true}).Nodes[0]
 	n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf("raft {\nnode_id %s\npeers %v\nsecret_file %s/missing\n}\n", n.Name, n.Host.Addr4(netlab.Front), n.Dir)))
 	must(t, n.Start())
-	begins(t, n, 3, "RAFTVIP UNKNOWN - unknown: this node is not in a cluster", "status", "--check")
+	begins(t, n, 3, "RAFTVIP UNKNOWN - unknown: this node cannot tell who serves: this node is not in a cluster", "status", "--check")
 	says(t, n, expectation{findings: []doctor.Finding{
 		{Check: doctor.CheckDaemon, Node: n.Name, Result: doctor.Fail, Seen: "cannot start yet"},
 		{Check: doctor.CheckConfig, Node: n.Name, Result: doctor.Fail, Seen: "missing"},

@@ -5,8 +5,6 @@ package e2e
 import (
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -44,16 +42,36 @@ func (f *fleet) keepsServing(m *netlab.Machine) {
 	}
 }
 
-// writeHybridFiles writes the files of docs/hybrid.md, with further lines in raftvip's instance, and starts keepalived.
+// hybridSection returns one of the configurations that docs/hybrid.md begins with.
+func (f *fleet) hybridSection(heading string) string {
+	_, below := (&guide{fleet: f, page: hybridPage}).cut("### " + heading)
+	section, _, _ := strings.Cut(below, "\n##")
+	return section
+}
+
+const hybridPage, hybridBalancer = "docs/hybrid.md", "A balancer"
+
+// hybridGuide has the commands of one configuration.
+func (f *fleet) hybridGuide(heading string) *guide {
+	g := f.guide(hybridPage)
+	g.blocks = runnableIn(f.hybridSection(heading))
+	return g
+}
+
+// writeHybridFiles writes the files of the balancer, with further lines in raftvip's instance, and starts keepalived.
 func (f *fleet) writeHybridFiles(lines string, peer *netlab.Machine, nodes ...*netlab.Machine) {
-	page := string(get[[]byte](f.t)(os.ReadFile(filepath.Join(repository, "docs/hybrid.md"))))
-	files := fencedBlock.FindAllStringSubmatch(strings.ReplaceAll(page, "vrrp hybrid\n", "vrrp hybrid\n"+lines), 2)
+	f.startHybridPeer(strings.ReplaceAll(f.hybridSection(hybridBalancer), "vrrp hybrid\n", "vrrp hybrid\n"+lines), peer, nodes...)
+	f.awaitPageFrom(peer)
+}
+
+// startHybridPeer writes the two files of a section, and starts keepalived.
+func (f *fleet) startHybridPeer(section string, peer *netlab.Machine, nodes ...*netlab.Machine) {
+	files := fencedBlock.FindAllStringSubmatch(section, 2)
 	must(f.t, peer.WriteFile(keepalivedFile, files[0][3], 0o644))
 	for _, m := range nodes {
 		must(f.t, m.WriteFile(ownFile, f.run(m, "cat "+ownFile)+files[1][3], 0o640))
 	}
 	f.run(peer, "systemctl start keepalived")
-	f.awaitPageFrom(peer)
 }
 
 func newHybridSite(t *testing.T, lines string) (f *fleet, lb1, lb2 *netlab.Machine) {
@@ -66,8 +84,8 @@ func newHybridSite(t *testing.T, lines string) (f *fleet, lb1, lb2 *netlab.Machi
 
 func TestHybridGuide(t *testing.T) {
 	f, lb1, lb2 := newHybridSite(t, "")
-	g := f.guide("docs/hybrid.md")
-	g.next()
+	f.hybridGuide(hybridBalancer).rest()
+	g := f.guide(hybridPage).from("## Test a failover")
 	f.awaitPageFrom(lb1)
 	f.prints(lb1, "raftvip status", "healthy: lb1 serves")
 	f.run(lb1, "systemctl stop haproxy && sleep 0.5 && systemctl start haproxy")
@@ -87,6 +105,62 @@ func TestHybridGuide(t *testing.T) {
 	f.awaitPageFrom(lb1)
 	f.prints(lb1, "raftvip status", "healthy: lb1 serves")
 	f.prints(lb1, "raftvip status", "VRRP does not show whether a backup would take over")
+}
+
+func TestHybridGuideWithADatabase(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	f, lb1, lb2 := newPairFleet(t)
+	recipe := f.guide("docs/recipes/redis.md").upTo("## Add the address")
+	recipe.on["both"] = f.machines
+	recipe.rest()
+	f.startHybridPeer(f.hybridSection("A database"), lb2, lb1)
+	client := &redisClient{host: f.lab.Client(0)}
+	// primaryIs writes a key through the address, and waits until the other machine has copied all keys.
+	primaryIs := func(primary, replica *netlab.Machine) {
+		t.Helper()
+		f.prints(replica, "redis-admin info replication", "master_link_status:up")
+		f.prints(primary, "ip -4 address show eth0", documentedVIP.String()+"/")
+		f.eventually("a write", client.request)
+		time.Sleep(replicatesWithin)
+		must(t, client.request())
+		must(t, client.findLostKeys())
+		f.prints(replica, "redis-admin dbsize", strings.TrimSpace(f.run(primary, "redis-admin dbsize")))
+	}
+	f.eventually("a write", client.request)
+	f.hybridGuide("A database").rest()
+	primaryIs(lb2, lb1)
+	f.prints(lb1, "raftvip status", "healthy: the VRRP router 192.0.2.12 serves")
+	for _, move := range [][2]*netlab.Machine{{lb2, lb1}, {lb1, lb2}} {
+		f.run(move[0], "systemctl stop redis-server")
+		f.eventually("a write", client.request)
+		f.run(move[0], "systemctl start redis-server")
+		time.Sleep(steadyFor) // it would have preempted by then
+		primaryIs(move[1], move[0])
+	}
+}
+
+func TestHybridGuideWithTheApplicationOnOneMachine(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	const heading = "A hook that starts the application"
+	f, lb1, lb2 := newPairFleet(t)
+	f.startNamingHAProxy()
+	f.runAll("systemctl disable --now haproxy && sed /^Restart=/d /lib/systemd/system/haproxy.service >/etc/systemd/system/app.service && systemctl daemon-reload")
+	runsOnlyOn := func(on, off *netlab.Machine) {
+		t.Helper()
+		f.awaitPageFrom(on)
+		f.prints(off, "systemctl is-active --quiet app || echo off", "off")
+		f.keepsServing(on)
+	}
+	f.startHybridPeer(f.hybridSection(heading), lb2, lb1)
+	f.awaitPageFrom(lb2)
+	g := f.hybridGuide(heading)
+	g.next()
+	runsOnlyOn(lb1, lb2)
+	f.prints(lb1, "raftvip status", "healthy: lb1 serves")
+	f.run(lb1, "systemctl kill --signal KILL app")
+	runsOnlyOn(lb2, lb1)
+	g.next()
+	runsOnlyOn(lb1, lb2)
 }
 
 // With nopreempt, the priorities do not show why the node is master.

@@ -89,7 +89,7 @@ func TestHybridGuideStartupDelayBesideAMember(t *testing.T) {
 	time.Sleep(later)
 	f.bootAgain(lb1)
 	for _, m := range f.machines {
-		f.prints(m, "raftvip status", "unknown: no VRRP master of 192.0.2.10 is heard")
+		f.prints(m, "raftvip status", "unknown: this node cannot tell who serves 192.0.2.10: no VRRP master of 192.0.2.10 is heard")
 	}
 	f.eventually("a page", func() error {
 		if f.pageFrom(lb1) == nil {

@@ -66,7 +66,7 @@ func TestOVNWithMistakesIsNotHealthy(t *testing.T) {
 	must(t, o.AdmitProtocol(f.ctx, "112"))
 	f.prints(lb1, "raftvip status", "tiebreak lan")
 	f.run(lb1, "raftvip transfer")
-	f.prints(lb1, "raftvip status", "degraded: not verified: the owner lb2")
+	f.prints(lb1, "raftvip status", "but clients may be unserved: not verified: the owner lb2")
 	must(t, o.AllowAddress(f.ctx, lb2.Host))
 	f.prints(lb1, "raftvip status --check", "RAFTVIP OK")
 	f.answeredBy(lb2)

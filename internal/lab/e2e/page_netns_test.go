@@ -65,7 +65,9 @@ func TestStatusPageFollowsAFailover(t *testing.T) {
 	b.shows("#timeline", "lb1 from", "lb2 from", "gap: ")
 	b.shows("#nodes", "silent")
 	b.shows("#banner.warn h1", "survives no further loss")
-	b.shows("#banner .step", "if that machine is lost, run: raftvip token create --replace lb1")
+	b.shows("#banner.warn h1", "lb2 serves 10.99.0.100")
+	b.shows("#banner .hint", "start lb1")
+	b.await(`!document.querySelector("#banner .step")`) // a replacement is no first step
 	if dark := b.look("dark", "dark", 1100); dark == light {
 		t.Errorf("both schemes have the background %v", dark)
 	}
@@ -159,7 +161,7 @@ func TestStatusPageOfOtherNodes(t *testing.T) {
 	b.await(`document.querySelectorAll("#timeline > b").length === 2`)
 	must(t, n2.Kill())
 	b.shows("#causes", "no quorum")
-	b.shows("#timeline", "may have stopped owning")
+	b.shows("#timeline", "no owner is known since")
 	b.await(`document.querySelector("#banner").className === "bad"`)
 
 	b.open(alone)

@@ -25,7 +25,7 @@ func TestPairLANSurvivesEitherLoss(t *testing.T) {
 
 	must(t, p.a.Kill())
 	p.serves(p.b)
-	if st := p.warns(p.b, "stands in for it"); st.Health.State != api.Degraded {
+	if st := p.warns(p.b, "has not responded for"); st.Health.State != api.Degraded {
 		t.Errorf("health of a stand-in: %s", st.Health)
 	}
 	// A stand-in that restarts cannot apply its log, and must serve all the same.

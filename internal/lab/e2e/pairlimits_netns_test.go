@@ -44,7 +44,7 @@ func TestLoneNodeServesWithoutItsGatewayWhenTold(t *testing.T) {
 	must(t, p.b.Start())
 	p.serves(p.b)
 	t.Log(run(t, p.b, "tiebreak", "set", "lan"))
-	p.warns(p.b, "cannot stand in")
+	p.warns(p.b, "cannot take over")
 }
 
 // TestDoctorNamesAGatewayThatIsAGuest: the first node is a hypervisor, whose bridge has the router on a port.

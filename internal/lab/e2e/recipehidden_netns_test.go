@@ -64,7 +64,7 @@ func (s *site) startMarked() {
 func (s *site) closeOwnersPort() {
 	s.noticed(s.first, "answers "+s.second.Name)
 	defer s.filter(s.first, "input", dropNewWebClients)()
-	s.noticed(s.first, "outage: port 80")
+	s.noticed(s.first, "outage: no node serves 192.0.2.10: port 80")
 	time.Sleep(operatorsPause)
 	s.awaitOwner(s.first) // a knock moves nothing
 }

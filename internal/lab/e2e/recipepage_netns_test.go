@@ -45,7 +45,7 @@ func TestRecipeHAProxyInPageAndHistory(t *testing.T) {
 	} {
 		undo := s.filter(lb2, "input", "meta l4proto tcp "+rule+" drop")
 		b.shows("#nodes", "closed to lb1")
-		s.noticed(lb1, "degraded: "+text) // the other port answers
+		s.noticed(lb1, "degraded: lb2 has 192.0.2.10 and 2001:db8::10, but clients may be unserved: "+text) // the other port answers
 		b.look("port", "light", 1100)
 		undo()
 		s.awaitWhole()

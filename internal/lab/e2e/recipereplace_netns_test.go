@@ -22,7 +22,7 @@ func replacementEvent() recipeEvent {
 		}
 		joined := s.run(s.first, regexp.MustCompile(joinCommand.String()+".*").FindString(printed)+" 2>&1")
 		hint = regexp.MustCompile("echo include .*").FindString(joined)
-		s.prints(s.second, "raftvip status --check", "degraded: the file of "+s.first.Name+" lacks")
+		s.prints(s.second, "raftvip status --check", "degraded: "+s.second.Name+" serves 192.0.2.10; the file of "+s.first.Name+" lacks")
 		s.prints(s.first, "raftvip doctor", "copy "+ownFile)
 		time.Sleep(8 * time.Second) // it would have preempted by then
 	}

@@ -71,5 +71,5 @@ func TestStatusExitCodes(t *testing.T) {
 		must(t, n.Kill())
 	}
 	last := &Cluster{Lab: c.Lab, Nodes: []*Node{o}}
-	exits(t, last, 4, "owner     unknown to this node", "no quorum: 1 of 3 voters answer")
+	exits(t, last, 4, "owner     unknown to this node", "no quorum: 1 of 3 nodes answer")
 }

@@ -1,13 +1,19 @@
 package e2e
 
 import (
-	"cmp"
+	"bufio"
+	"context"
+	"encoding/json"
+	"net"
+	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/api/hint"
+	"github.com/raftvip/raftvip/internal/monitor/statuspage"
+	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -25,7 +31,6 @@ type paste struct {
 var (
 	onEveryNode = regexp.MustCompile(`\bon (every node|each node|both)\b`)
 	onNamedNode = regexp.MustCompile(`.*\bon (lb\d+)\b`)
-	onItsNode   = regexp.MustCompile(`\brun there: $`)
 )
 
 // pasteHints fails the test if a client that is served loses its service to such a command.
@@ -47,19 +52,14 @@ func (s *site) pasteHints() {
 func (s *site) commandsSetApart() (all []paste) {
 	running := slices.DeleteFunc(slices.Clone(s.pair), s.status.isLeftOut)
 	for _, viewed := range running {
-		st, err := askDaemon[api.Status](s.ctx, viewed, api.PathStatus)
+		page, err := readPage(s.ctx, viewed)
 		if err != nil {
 			s.t.Logf("%s has no page: %v", viewed.Name, err)
 			continue
 		}
-		problems := st.Problems
-		if m := st.Health.Maintenance; m != nil {
-			problems = append(problems, api.Problem{Fix: m.Fix})
-		}
-		for _, problem := range problems {
-			hint := verdict.HintOf(problem.Fix)
+		for _, line := range page.Lines {
 			for _, m := range running {
-				if p := (paste{m, hint.Command}); p.command != "" && isMeantFor(m.Name, hint, problem, viewed.Name) && !slices.Contains(all, p) {
+				if p := (paste{m, line.Hint.Command}); p.command != "" && isMeantFor(m.Name, line.Hint, viewed.Name) && !slices.Contains(all, p) {
 					all = append(all, p)
 				}
 			}
@@ -68,15 +68,36 @@ func (s *site) commandsSetApart() (all []paste) {
 	return all
 }
 
+// readPage returns the first event that a node sends to its status page.
+func readPage(ctx context.Context, m *netlab.Machine) (page statuspage.Snapshot, err error) {
+	ctx, cancel := context.WithTimeout(ctx, statusLag)
+	defer cancel()
+	client := http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
+		return closingDialer{ctx}.DialContext(ctx, "unix", m.Path(configfile.DefaultSocket))
+	}}}
+	response, err := client.Get("http://raftvip/events")
+	if err != nil {
+		return page, err
+	}
+	defer response.Body.Close()
+	for events := bufio.NewReader(response.Body); ; {
+		line, err := events.ReadString('\n')
+		if err != nil {
+			return page, err
+		}
+		if data, found := strings.CutPrefix(line, "data: "); found {
+			return page, json.Unmarshal([]byte(data), &page)
+		}
+	}
+}
+
 // isMeantFor reports whether the hint on the page of the node viewed asks for its command on a machine.
-func isMeantFor(machine string, hint verdict.Hint, problem api.Problem, viewed string) bool {
-	switch named := onNamedNode.FindStringSubmatch(hint.Lead); {
-	case onEveryNode.MatchString(hint.Lead):
+func isMeantFor(machine string, box hint.Box, viewed string) bool {
+	switch named := onNamedNode.FindStringSubmatch(box.Lead); {
+	case onEveryNode.MatchString(box.Lead):
 		return true
 	case named != nil:
 		return machine == named[1]
-	case onItsNode.MatchString(hint.Lead):
-		return machine == cmp.Or(problem.Node, viewed)
 	}
 	return machine == viewed
 }

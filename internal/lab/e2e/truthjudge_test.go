@@ -91,7 +91,7 @@ const (
 	omitsDelivery  blindSpot = "In a cloud, `history` on a node that was off states a shorter outage than its peer's does"
 	omitsShortStay blindSpot = "`history` has two moves within a second, but not the outage between them"
 	omitsBeginning blindSpot = "An outage in `history` begins up to a second late"
-	omitsStandIn   blindSpot = "`history` says that a node led without owning, although it had the addresses"
+	omitsStandIn   blindSpot = "`history` says that a node had not served, although it had the addresses"
 )
 
 var omissions = []blindSpot{omitsDelivery, omitsShortStay, omitsBeginning, omitsStandIn}

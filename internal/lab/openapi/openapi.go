@@ -20,6 +20,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 )
 
 const (
@@ -127,6 +128,8 @@ func nameOf(t reflect.Type) string {
 // scalarOf describes the types whose JSON does not follow from their kind, and is nil for others.
 func scalarOf(t reflect.Type) *jsonschema.Schema {
 	switch t {
+	case reflect.TypeFor[hint.Hint]():
+		return &jsonschema.Schema{Type: "string"}
 	case reflect.TypeFor[netip.Addr]():
 		return &jsonschema.Schema{Type: "string", Format: "ip"}
 	case reflect.TypeFor[[]byte]():

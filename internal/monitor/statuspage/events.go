@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 )
 
 // Snapshot is one event of /events, and what the page shows.
@@ -16,8 +18,38 @@ type Snapshot struct {
 	Status  api.Status `json:"status"`
 	History []api.Move `json:"history"`
 	Outages []Outage   `json:"outages,omitempty"`
-	// Hints has an entry for each fix in Status.
-	Hints map[string]verdict.Hint `json:"hints,omitempty"`
+	// LastOwned is when this daemon last knew an owner of each group.
+	LastOwned map[string]time.Time `json:"last_owned,omitempty"`
+	// Lines are the problems and hints that status prints below its first line.
+	Lines []Line `json:"lines,omitempty"`
+}
+
+// A Line is a verdict.Line as the page shows it.
+type Line struct {
+	Text    string   `json:"text,omitempty"`
+	Hint    hint.Box `json:"hint,omitzero"`
+	Warning bool     `json:"warning,omitempty"`
+}
+
+func (s *server) snapshot() Snapshot {
+	out := Snapshot{Now: time.Now(), Status: s.Status(), Outages: s.Outages.All(), LastOwned: s.Outages.LastOwned()}
+	for _, l := range verdict.Lines(out.Status, false) {
+		out.Lines = append(out.Lines, Line{l.Text, l.Fix.Box(), l.Warning})
+	}
+	for _, m := range s.History() {
+		out.History = append(out.History, inPlainWords(m))
+	}
+	for i, g := range out.Status.Groups {
+		if g.Takeover != nil {
+			out.Status.Groups[i].Takeover = new(inPlainWords(*g.Takeover))
+		}
+	}
+	return out
+}
+
+func inPlainWords(m api.Move) api.Move {
+	m.Reason, m.Cause = cause.Plain(m.Reason), cause.Plain(m.Cause)
+	return m
 }
 
 const (
@@ -93,10 +125,7 @@ func (s *server) follow(w http.ResponseWriter, r *http.Request, send func(out *s
 
 // snapshots feeds the page: a Snapshot after each change.
 func (s *server) snapshots(w http.ResponseWriter, r *http.Request) {
-	s.follow(w, r, func(out *stream) {
-		st := s.Status()
-		out.send("message", Snapshot{Now: time.Now(), Status: st, History: s.History(), Outages: s.Outages(), Hints: verdict.Hints(st)})
-	})
+	s.follow(w, r, func(out *stream) { out.send("message", s.snapshot()) })
 }
 
 // owners sends an api.OwnerEvent for each group at once, and then for each change of its owner.

@@ -35,4 +35,7 @@ func TestOutagesAreRecordedForTheTimeline(t *testing.T) {
 	if got := o.All(); !slices.Equal(got, want) {
 		t.Errorf("got  %v\nwant %v", got, want)
 	}
+	if got := o.LastOwned()[""]; got != at(4) {
+		t.Errorf("the group last had an owner at %v, want %v", got, at(4))
+	}
 }

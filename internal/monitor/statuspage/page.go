@@ -28,7 +28,7 @@ type Source struct {
 	Status  func() api.Status
 	History func() []api.Move
 	// Outages are those that the history lacks.
-	Outages func() []Outage
+	Outages *Outages
 	// Changed is closed when something has changed.
 	Changed func() <-chan struct{}
 	// Alive says why the daemon does not do its work, or is nil.
@@ -141,6 +141,7 @@ type Outages struct {
 	mu     sync.Mutex
 	listed map[netip.Addr]bool
 	all    []Outage
+	owned  map[string]time.Time // by group
 }
 
 // Note compares a status with the previous one.
@@ -157,6 +158,7 @@ func (o *Outages) Note(st api.Status, now time.Time) {
 
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.noteOwners(st.Groups, now)
 	for i, one := range o.all {
 		switch {
 		case !one.Until.IsZero():
@@ -181,4 +183,23 @@ func (o *Outages) All() []Outage {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.Clone(o.all)
+}
+
+func (o *Outages) noteOwners(groups []api.Group, now time.Time) {
+	before := o.owned
+	o.owned = make(map[string]time.Time)
+	for _, g := range groups {
+		if g.Owner != "" {
+			o.owned[g.Name] = now
+		} else if at, known := before[g.Name]; known {
+			o.owned[g.Name] = at
+		}
+	}
+}
+
+// LastOwned returns when each group last had a known owner. The history cannot say that until the group has the next one.
+func (o *Outages) LastOwned() map[string]time.Time {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return maps.Clone(o.owned)
 }

@@ -56,7 +56,7 @@ func TestEvents(t *testing.T) {
 	server := httptest.NewServer(Handler(Source{
 		Status: func() api.Status { return api.Status{Groups: []api.Group{{Name: "web", Owner: owner}}} }, History: func() []api.Move { return nil },
 		Changed: func() <-chan struct{} { c := make(chan struct{}); changes <- c; return c }, Metrics: http.NotFoundHandler(),
-		Outages: new(Outages).All,
+		Outages: new(Outages),
 	}))
 	defer server.Close()
 	resp, err := http.Get(server.URL + "/events")

@@ -129,6 +129,7 @@ func (l *loop) step(hello bool) (due time.Duration) {
 		k.ackedAt = l.ackedAt
 		k.apart = l.loss != nil
 		k.silent = k.apart && l.loss.gatewayIsSilent(it)
+		k.peerGone = k.apart && !k.silent && l.loss.deadTimer.gone
 	})
 	return due
 }

@@ -109,6 +109,8 @@ type knowledge struct {
 	ackedAt, routedAt time.Duration
 	// apart is set during a heartbeatLoss, and silent if the gateway does not answer then.
 	apart, silent bool
+	// peerGone means that the gateway answers, and has done so for a while without the peer.
+	peerGone bool
 }
 
 // New returns a Watcher. It starts nothing; call Run.
@@ -209,6 +211,9 @@ func (w *Watcher) Gateway() Gateway { return w.knowledge().gateway }
 
 // GatewayIsSilent reports whether the gateway fails to answer while the peer is overdue.
 func (w *Watcher) GatewayIsSilent() bool { return w.knowledge().silent }
+
+// PeerIsGone reports whether this node reaches the gateway, but has had no sign of its peer for a while.
+func (w *Watcher) PeerIsGone() bool { return w.knowledge().peerGone }
 
 // Hindrance returns why this node would not take over from a dead peer, or nil. The takeover uses
 // the same function.

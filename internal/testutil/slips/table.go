@@ -48,7 +48,7 @@ const (
 // The steps at which a command is interrupted, by the beginning of their progress lines.
 var (
 	firstSteps  = []string{"stopping keepalived", "starting raftvip", "waiting until raftvip is ready"}
-	secondSteps = []string{"asking ", "has taken over", "stopping keepalived", "starting raftvip", "waiting until this node votes", "waiting until VRRP is off", "watching for"}
+	secondSteps = []string{"asking ", "has taken over", "stopping keepalived", "starting raftvip", "waiting until this node is a full member", "waiting until VRRP is off", "watching for"}
 )
 
 // All returns the rows.

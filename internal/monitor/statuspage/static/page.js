@@ -65,10 +65,7 @@ function card(title, [state, health], note, rows) {
 
 function clusterText({ standalone, phase, cluster }) {
   if (standalone || phase) return standalone ? "Plain VRRP, without a cluster" : "";
-  return [
-    cluster.reachable ? `${cluster.reachable} of ${cluster.voters} voters answer` : count(cluster.voters, "voter"),
-    cluster.leader ? cluster.leader + " leads" : "no leader",
-  ].join(" · ");
+  return cluster.reachable ? `${cluster.reachable} of ${cluster.voters} nodes answer` : count(cluster.voters, "node");
 }
 
 // promiseText states the tie-breaker's promise only while the pair could keep it.
@@ -81,7 +78,7 @@ function promiseText({ tiebreak, health }) {
 function showTiebreak(st) {
   const t = st.tiebreak;
   document.getElementById("tiebreak").hidden = !t;
-  if (t) setText("tiebreak", `Tie-breaker ${t.setting}${t.holder ? ` (${t.holder} holds the third vote)` : ""}: ${promiseText(st)}`);
+  if (t) setText("tiebreak", `Tie-breaker ${t.setting}: ${promiseText(st)}`);
 }
 
 // inOutage reports whether an outage concerns an address. A problem names its address, or else its groups, or concerns all.
@@ -179,7 +176,7 @@ function nodeCard(n, st) {
   const note = n.address + (n.name === st.node.name ? " · this node" : "");
   const drained = n.drained_since && row("Drained since", clock(n.drained_since));
   if (isOff(n, st)) return card(n.name, nodeState(n, st), note, [drained, row("Last report", n.report_age_seconds < 0 ? "none" : duration(n.report_age_seconds) + " ago")]);
-  if (n.role === "witness") return card(n.name, nodeState(n, st), note, [row("Votes, but never owns an address")]);
+  if (n.role === "witness") return card(n.name, nodeState(n, st), note, [row("Helps to choose the owner, but never owns an address")]);
   const checks = new Map((n.checks ?? []).flatMap((i) => i.terms ?? []).map((t) => [t.kind + " " + t.name, t]));
   return card(n.name, nodeState(n, st), note, [
     drained,
@@ -205,10 +202,15 @@ function spansOf(group, history, now) {
     if (!m.to) return gaps.push(span("gap", begin, end, m.reason));
     const before = (seconds) => (next?.to ? Math.max(end - 1000 * seconds, begin) : end);
     const served = before(next?.gap_seconds), silent = before(next?.gap_least_seconds);
-    tenures.push({ node: m.to, ...span("tenure", begin, served, `${m.to} from ${clock(begin)}`) });
-    if (served < end) gaps.push(span("maybe", served, silent, "gap: " + gapText(next)), span("gap", silent, end, "gap: " + gapText(next)));
-    // Without a quorum no node records when the last owner stopped.
-    else if (next ? next.to : !group.owner) gaps.push(span("maybe", begin, end, `${m.to} may have stopped owning in this period`));
+    const tenure = { node: m.to, ...span("tenure", begin, served, `${m.to} from ${clock(begin)}`) };
+    tenures.push(tenure);
+    if (served < end) return gaps.push(span("maybe", served, silent, "gap: " + gapText(next)), span("gap", silent, end, "gap: " + gapText(next)));
+    // Without a quorum no node records when the last owner stopped, but this daemon may have seen it.
+    const endIsUnrecorded = next ? next.to : !group.owner, lastOwned = !next && Date.parse(latest.last_owned?.[group.name]);
+    if (endIsUnrecorded && lastOwned) {
+      tenure.end = Math.max(lastOwned, begin);
+      gaps.push(span("maybe", tenure.end, end, "no owner is known since " + clock(tenure.end)));
+    } else if (endIsUnrecorded) Object.assign(tenure, { kind: "unsure", text: tenure.text + ", until an unknown time" });
   });
   for (const m of history.filter((m) => m.group === group.name && m.outage)) {
     gaps.push(span("gap", Date.parse(m.at), Date.parse(m.at) + 1000 * m.gap_seconds, m.reason));
@@ -291,7 +293,7 @@ function showHistory() {
   const groups = [...latest.status.groups].sort((a, b) => a.name.localeCompare(b.name)), outages = latest.outages ?? [];
   setSection("timeline", timeline(groups, history, outages.filter(isGap).map(outageSpan), from, now));
   const moved = (m) => ({
-    at: Date.parse(m.at), owner: (groups.length > 1 ? m.group + ": " : "") + (m.outage || m.overlap ? m.from : m.loss && !m.vrrp ? "no quorum" : m.to || "nobody"),
+    at: Date.parse(m.at), owner: (groups.length > 1 ? m.group + ": " : "") + (m.outage || m.overlap ? m.from : m.loss && !m.vrrp ? "–" : m.to || "nobody"),
     gap: gapText(m) + delayText(m), long: 1000 * m.gap_least_seconds >= LONG_GAP_MS, reason: m.reason, cause: m.cause,
   });
   const failed = (o) => {
@@ -304,26 +306,22 @@ function showHistory() {
 }
 
 // hint puts a command into one box with its condition. A click selects the command.
-// A daemon that was downgraded under an open page sends no hints.
-function hint({ fix }) {
-  if (!fix) return [];
-  const { words = "", lead, command } = latest.hints?.[fix] ?? { words: fix };
+function hint({ hint: { words, lead, command } = {} }) {
+  if (!words && !command) return [];
   const step = command && el("span", { class: "step" }, (words ? "" : "Hint: ") + localTimes(lead), el("code", {}, command));
   return [el("p", { class: "hint" }, words && "Hint: " + localTimes(words), step)];
 }
 
-const isWarning = (problem) => problem.severity === "warning";
-const problemItem = (problem) => el("li", {}, localTimes(problem.text), hint(problem));
+const lineItem = (line) => el("li", {}, localTimes(line.text ?? ""), hint(line));
 
-// showVerdict fills the banner. The first of the causes is the reason itself. Maintenance stands for all of them.
-function showVerdict({ state, reason, maintenance }, problems, live) {
-  const causes = maintenance ? [maintenance] : problems;
+// showVerdict fills the banner. A line without text is a hint for the first line.
+function showVerdict({ state, reason, summary = reason }, lines, live) {
   setText("state", state);
-  setText("reason", localTimes(reason));
-  patch($("fix"), causes.slice(0, 1).flatMap(hint));
-  patch($("causes"), causes.slice(1).map(problemItem));
+  setText("reason", localTimes(summary));
+  patch($("fix"), lines.filter((l) => !l.text).flatMap(hint));
+  patch($("causes"), lines.filter((l) => l.text).map(lineItem));
   $("banner").className = HEALTH[state];
-  document.title = `${state}: ${reason} · raftvip`;
+  document.title = `${state}: ${summary} · raftvip`;
   document.body.classList.toggle("stale", !live);
   patch($("live"), [live ? tag("live", "soft") : tag("reconnecting", "bad")]);
 }
@@ -331,13 +329,14 @@ function showVerdict({ state, reason, maintenance }, problems, live) {
 let latest; // the newest snapshot
 
 function show() {
-  const st = latest.status, problems = st.problems ?? [];
-  showVerdict(st.health, problems.filter((p) => !isWarning(p)), true);
+  // A daemon that was downgraded under an open page sends no lines.
+  const st = latest.status, lines = latest.lines ?? [];
+  showVerdict(st.health, lines.filter((l) => !l.warning), true);
   setText("viewpoint", `as ${st.node.name} sees it`);
   setText("cluster", clusterText(st));
   showTiebreak(st);
   setText("about", `raftvip ${st.program} · guard ${st.guard.kind}` + (st.standalone ? "" : " · heartbeat timeout " + duration(st.cluster.heartbeat_timeout_seconds)));
-  setSection("warnings", problems.filter(isWarning).map(problemItem));
+  setSection("warnings", lines.filter((l) => l.warning).map(lineItem));
   setSection("groups", [...(st.groups ?? []).map((g) => groupCard(g, st)), ...(st.vrrp ?? []).map((v) => routerCard(v, st))]);
   setSection("nodes", (st.nodes ?? []).map((n) => nodeCard(n, st)));
   showHistory();
@@ -351,7 +350,7 @@ function connect() {
   function lost() {
     clearTimeout(silence);
     events.close();
-    showVerdict({ state: "unknown", reason: `no answer from ${latest?.status.node.name ?? "this node"}` }, [], false);
+    showVerdict({ state: "unknown", reason: `this page cannot tell who serves: no answer from ${latest?.status.node.name ?? "this node"}` }, [], false);
     if (latest) setText("cluster", `This page is out of date: it shows the state at ${clock(latest.now)}. Open it on another node.`);
     setTimeout(connect, RECONNECT_MS);
   }
