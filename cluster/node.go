@@ -204,7 +204,9 @@ func OpenNode(o Options) (*Node, error) {
 		return nil, err
 	}
 	seeds, err := o.DataDir.Seeds()
-	if err != nil {
+	if errors.Is(err, store.ErrDamaged) { // the cache has the members' addresses too
+		o.Log.Warn("ignoring a damaged file of the data directory", "error", err)
+	} else if err != nil {
 		return nil, err
 	}
 	if o.Machine == nil {

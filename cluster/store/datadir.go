@@ -208,7 +208,7 @@ func (d *DataDir) Identity() (Identity, error) {
 		return Identity{}, fmt.Errorf("%s has format %d, this version of raftvip knows up to %d", d.file(identityFile), id.Format, identityFormat)
 	}
 	if id.NodeID == "" || id.ClusterID == "" || state.CheckName(id.Name) != nil {
-		return Identity{}, fmt.Errorf("%s is damaged: it names no node or no cluster", d.file(identityFile))
+		return Identity{}, fmt.Errorf("%s is %w: it names no node or no cluster", d.file(identityFile), ErrDamaged)
 	}
 	return id, nil
 }
@@ -262,7 +262,13 @@ func (d *DataDir) Secret() (pki.Secret, error) {
 }
 
 // Keyring reads the cluster secret and the other secrets that are accepted during a rotation.
-func (d *DataDir) Keyring() (pki.Keyring, error) { return pki.ReadKeyring(d.file(secretFile)) }
+func (d *DataDir) Keyring() (pki.Keyring, error) {
+	k, err := pki.ReadKeyring(d.file(secretFile))
+	if errors.Is(err, pki.ErrNoSecret) {
+		err = fmt.Errorf("%s is %w: %w", d.file(secretFile), ErrDamaged, pki.ErrNoSecret)
+	}
+	return k, err
+}
 
 // WriteKeyring stores the keyring. A crash leaves either the old keyring or the new one.
 func (d *DataDir) WriteKeyring(k pki.Keyring) error {

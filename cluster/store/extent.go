@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -37,10 +38,31 @@ func extentOf(logs raft.LogStore, snapshots raft.SnapshotStore) (e extent, err e
 	if err != nil {
 		return e, err
 	}
+	var unusable error
 	for _, s := range list {
-		e.snapshot, e.lastTerm = max(e.snapshot, s.Index), max(e.lastTerm, s.Term)
+		e.lastTerm = max(e.lastTerm, s.Term)
+		if err := testSnapshot(snapshots, s.ID); err != nil { // Raft falls back to an older one
+			unusable = cmp.Or(unusable, err)
+			continue
+		}
+		e.snapshot = max(e.snapshot, s.Index)
+	}
+	if e.snapshot == 0 {
+		return e, unusable
 	}
 	return e, nil
+}
+
+// testSnapshot has the store verify a snapshot's checksum.
+func testSnapshot(snapshots raft.SnapshotStore, id string) error {
+	_, content, err := snapshots.Open(id)
+	switch {
+	case err == nil:
+		return content.Close()
+	case isErrno(err) && !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	return fmt.Errorf("%w: snapshot %s: %w", ErrLogLost, id, err)
 }
 
 // whole returns an error if entries are missing. hasLog says that a log existed, and applied is the
@@ -65,4 +87,12 @@ func missingLog(path string, hasLog bool) error {
 		return nil
 	}
 	return fmt.Errorf("open log %s: %w: the file is gone, but this node had one and may have voted", path, ErrLogLost)
+}
+
+// lostBolt is missingLog for a bbolt file, which is never empty. bbolt would take an empty one for new.
+func lostBolt(path string, hasLog bool) error {
+	if info, err := os.Stat(path); hasLog && err == nil && info.Size() == 0 {
+		return fmt.Errorf("open log %s: %w: the file is empty, but this node had a log and may have voted", path, ErrLogLost)
+	}
+	return missingLog(path, hasLog)
 }

@@ -29,17 +29,12 @@ type groupLogs struct {
 	writes batch[func(*bbolt.Tx) error]
 }
 
-func openGroupLogs(path string) (l *groupLogs, err error) {
-	defer func() {
-		if p := recover(); p != nil { // bbolt on damaged pages
-			err = fmt.Errorf("open log %s: %w: %v", path, ErrLogLost, p)
-		}
-	}()
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: 2 * time.Second})
+func openGroupLogs(path string) (*groupLogs, error) {
+	db, err := openBolt(path, func(o bbolt.Options) (*bbolt.DB, error) { return bbolt.Open(path, 0o600, &o) })
 	if err != nil {
-		return nil, openError(path, err)
+		return nil, err
 	}
-	l = &groupLogs{db: db}
+	l := &groupLogs{db: db}
 	l.writes.do = l.commit
 	return l, nil
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -60,10 +61,9 @@ func (d *DataDir) OpenGroups(raftLog *slog.Logger) (_ *Groups, err error) {
 		return nil, fmt.Errorf("open logs of groups: %w", err)
 	}
 	g := &Groups{data: d, dir: dir, raftLog: raftLog, sameBoot: sameBoot(dir), records: make(map[string]state.GroupRecord), ended: make(map[string]uint64)}
-	for _, name := range []string{groupLogsFile, groupVotesFile} {
-		if err := missingLog(filepath.Join(dir, name), d.hadGroups()); err != nil {
-			return nil, err
-		}
+	had := d.hadGroups()
+	if err := cmp.Or(lostBolt(filepath.Join(dir, groupLogsFile), had), missingLog(filepath.Join(dir, groupVotesFile), had)); err != nil {
+		return nil, err
 	}
 	if g.logs, err = openGroupLogs(filepath.Join(dir, groupLogsFile)); err != nil {
 		return nil, err
@@ -147,10 +147,10 @@ func (g *Groups) Open(r state.GroupRecord) (s GroupStore, err error) {
 	}
 	have, err := extentOf(s.Log, s.Snapshots)
 	if err != nil {
-		return s, fmt.Errorf("read log of group %s: %w", r.ID, err)
+		return s, fmt.Errorf("read log of group %s in %s: %w", r.ID, g.dir, err)
 	}
 	if err := have.whole(false, 0); err != nil {
-		return s, fmt.Errorf("log of group %s: %w", r.ID, err)
+		return s, fmt.Errorf("log of group %s in %s: %w", r.ID, g.dir, err)
 	}
 	s.Existing = !have.empty()
 	if known {

@@ -89,7 +89,7 @@ func (v *groupVotes) open(id string, fresh, sameBoot bool) (*VoteStore, error) {
 	at, ok := v.regions[id]
 	if !ok {
 		if !fresh {
-			return nil, fmt.Errorf("vote of group %s: %w", id, ErrLogLost)
+			return nil, fmt.Errorf("%s: %w: the vote of group %s is gone", v.file.Name(), ErrLogLost, id)
 		}
 		var err error
 		if at, err = v.makeLocked(id); err != nil {

@@ -7,15 +7,10 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"syscall"
-	"time"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
-	berrors "go.etcd.io/bbolt/errors"
-
-	"github.com/raftvip/raftvip/cluster/state"
 )
 
 // stores is Raft's persistent state for one group.
@@ -35,7 +30,7 @@ func Open(dir string, hasLog bool, applied uint64, log *slog.Logger) (s stores, 
 		return s, fmt.Errorf("open log: %w", err)
 	}
 	path := filepath.Join(dir, "raft.db")
-	if err := missingLog(path, hasLog); err != nil {
+	if err := lostBolt(path, hasLog); err != nil {
 		return s, err
 	}
 	if s.Log, err = OpenStore(path); err != nil {
@@ -84,33 +79,9 @@ func openVotes(dir string, have extent, hasLog bool) (*VoteStore, error) {
 	return votes, nil
 }
 
-// OpenStore opens the log and turns bbolt's panics on damaged pages into errors.
-func OpenStore(path string) (s *raftboltdb.BoltStore, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("open log %s: %w: %v", path, ErrLogLost, p)
-		}
-	}()
-	s, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{Timeout: 2 * time.Second}})
-	if err != nil {
-		return nil, openError(path, err)
-	}
-	return s, nil
-}
-
-// openError classifies an error from opening a bbolt file.
-func openError(path string, err error) error {
-	switch {
-	case errors.Is(err, berrors.ErrVersionMismatch):
-		return fmt.Errorf("open log: %w", &state.NewerError{What: path, Why: "its format is that of another version"})
-	case errors.Is(err, berrors.ErrTimeout), isErrno(err):
-		return fmt.Errorf("open log %s: %w", path, err) // no data is lost: out of space, descriptors or permission
-	}
-	return fmt.Errorf("open log %s: %w: %w", path, ErrLogLost, err)
-}
-
-// isErrno reports whether err is a system call error other than EIO, which indicates damage.
-func isErrno(err error) bool {
-	_, is := errors.AsType[syscall.Errno](err)
-	return is && !errors.Is(err, syscall.EIO)
+// OpenStore opens the log. The error for a damaged file wraps ErrLogLost.
+func OpenStore(path string) (*raftboltdb.BoltStore, error) {
+	return openBolt(path, func(o bbolt.Options) (*raftboltdb.BoltStore, error) {
+		return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &o})
+	})
 }

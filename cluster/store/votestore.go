@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"io/fs"
 	"os"
 	"sync"
@@ -138,7 +139,9 @@ func (s *VoteStore) load(sameBoot bool) error {
 	found := false
 	buf := make([]byte, voteSlot)
 	for slot := range int64(2) {
-		if _, err := s.file.ReadAt(buf, s.base+slot*voteSlot); err != nil {
+		if _, err := s.file.ReadAt(buf, s.base+slot*voteSlot); errors.Is(err, io.EOF) {
+			return fmt.Errorf("%w: the file is cut short", ErrLogLost)
+		} else if err != nil {
 			return fmt.Errorf("%w: %w", ErrLogLost, err)
 		}
 		seq, r, ok := decodeVote(buf)

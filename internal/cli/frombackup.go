@@ -166,6 +166,8 @@ func readBackup(path string) (*backup.Backup, error) {
 	b, err := backup.Decode(data)
 	if errors.Is(err, backup.ErrNewer) {
 		err = api.WithHint(err, "install the version of raftvip that wrote the backup, or a newer one")
+	} else if err != nil {
+		err = api.WithHint(err, "nothing was changed; copy the whole file again, or name another one that raftvip backup has written")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s cannot be used: %w", path, err)

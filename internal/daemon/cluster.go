@@ -159,8 +159,6 @@ func nodeHint(err error) error {
 		return api.WithHint(err, "set another address with listen in the raft block, or find the process that uses this one: ss -ltnp")
 	case errors.As(err, &moved):
 		return api.WithHint(err, `if the node no longer runs on the other machine, run "raftvip node move-here"; otherwise join this machine as a new node, with an empty data directory`)
-	case errors.Is(err, store.ErrLogLost):
-		return api.WithHint(err, `this node must not vote under its old identity: move the data directory away, and paste here the line that "raftvip token create --replace" prints on a member (with peers and secret_file, just start the daemon)`)
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/store"
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/daemon/startup"
 	"github.com/raftvip/raftvip/internal/dataplane"
@@ -35,7 +36,7 @@ func Start(ctx context.Context, s configfile.Settings, env Env, now <-chan os.Si
 	for {
 		d, err := New(s, env)
 		if err == nil || ends(err, w != nil, env.Service.Listens()) {
-			return d, err
+			return d, damageHint(err)
 		}
 		if w == nil {
 			w = startup.New(s, env.Log, env.Service, env.Network.ListenControl, env.Machine.Keepalived)
@@ -49,6 +50,15 @@ func Start(ctx context.Context, s configfile.Settings, env Env, now <-chan os.Si
 		case <-time.After(startAgain):
 		}
 	}
+}
+
+// damageHint adds the remedy to the error of a damaged data directory.
+func damageHint(err error) error {
+	if !errors.Is(err, store.ErrLogLost) && !errors.Is(err, store.ErrDamaged) {
+		return err
+	}
+	return api.WithHint(err, `this node must not vote under its old identity: move the data directory away, and paste here the line that `+
+		`"raftvip token create --replace" prints on a member (with peers and secret_file, just start the daemon); without another member, see docs/recovery.md`)
 }
 
 // errOtherSecret means that the secret file and the data directory belong to different clusters.

@@ -72,11 +72,14 @@ func ParseSecret(text string) (Secret, error) {
 	}
 	b, err := hex.DecodeString(text)
 	if err != nil || len(b) != SecretSize {
-		return Secret{}, fmt.Errorf("not a cluster secret: must be %d hexadecimal digits", 2*SecretSize)
+		return Secret{}, ErrNoSecret
 	}
 	copy(s.key[:], b)
 	return s, nil
 }
+
+// ErrNoSecret is returned for a text that is not the form of a secret.
+var ErrNoSecret = fmt.Errorf("not a cluster secret: must be %d hexadecimal digits", 2*SecretSize)
 
 // ErrOpenPermissions is returned for a secret file that others may read.
 var ErrOpenPermissions = errors.New("the file is accessible to users other than its owner")

@@ -126,7 +126,7 @@ func (m *member) takePart(ctx context.Context) error {
 	data, r, err := m.open()
 	<-m.opening
 	if err != nil {
-		return err
+		return withHint(err)
 	}
 	defer data.Close()
 	m.mu.Lock()
@@ -199,7 +199,7 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	}, m.network.addresses, func() *config.Config { return file })
 	if err != nil {
 		branch.Close()
-		return nil, nil, withHint(err)
+		return nil, nil, err
 	}
 	branch.Know(r.Node.IsMemberAt)
 	branch.FollowNames(r.Node.ServerNames)
@@ -223,11 +223,14 @@ func withHint(err error) error {
 	switch {
 	case errors.As(err, &moved):
 		return api.WithHint(err, `if this witness no longer runs anywhere else: raftvip node move-here --data-dir `+moved.Path+`; otherwise remove the cluster from this witness and add it again`)
-	case errors.Is(err, store.ErrRolledBack), errors.Is(err, store.ErrLogLost):
+	case errors.Is(err, store.ErrRolledBack), errors.Is(err, store.ErrLogLost), errors.Is(err, store.ErrDamaged):
 		return api.WithHint(err, `this witness must not vote there under its old identity: run raftvip witness remove --force, then raftvip witness add --replace`)
 	}
 	return err
 }
+
+// withRemedy is an error as "witness list" shows it.
+func withRemedy(err error) string { return strings.TrimSuffix(err.Error()+"; "+api.HintOf(err), "; ") }
 
 // order has this witness stand for election after everybody else.
 func (r *running) order(_, lost string) []string {
@@ -333,7 +336,7 @@ func (m *member) status() api.WitnessCluster {
 	out := api.WitnessCluster{Cluster: m.cluster, Name: id.Name, Address: id.Chosen, State: api.WitnessJoining, LeaderHeard: -1, Disk: diskOf(m.dir)}
 	if r == nil {
 		if fault != nil {
-			out.State, out.Faults = api.WitnessFault, []string{fault.Error()}
+			out.State, out.Faults = api.WitnessFault, []string{withRemedy(fault)}
 		}
 		return out
 	}
@@ -377,7 +380,7 @@ func stopped(path, id string) api.WitnessCluster {
 	out := api.WitnessCluster{Cluster: id, State: api.WitnessStopped, LeaderHeard: -1, Disk: diskOf(dir)}
 	self, _, _, err := store.PeekDataDir(dir)
 	if err != nil {
-		out.State, out.Faults = api.WitnessFault, []string{err.Error()}
+		out.State, out.Faults = api.WitnessFault, []string{withRemedy(withHint(err))}
 		return out
 	}
 	out.Name, out.Address = self.Name, self.Chosen

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/placement"
@@ -205,6 +206,10 @@ func (f *File) readAt(stage config.Stage) (r Reading, err error) {
 func (f *File) Join(c Cluster) (err error) {
 	f.cluster = c
 	f.base, err = f.store.Base()
+	if errors.Is(err, store.ErrDamaged) { // the node then compares its file as it did after its join
+		f.log.Warn("ignoring a damaged file of the data directory", "error", err)
+		return nil
+	}
 	return err
 }
 
