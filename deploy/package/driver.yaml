@@ -23,6 +23,8 @@ contents:
     packager: deb
 rpm:
   buildhost: localhost
+  scripts:
+    posttrans: deploy/package/rpm/posttrans
 overrides:
   rpm:
     scripts:

@@ -34,6 +34,8 @@ contents:
 rpm:
   summary: Virtual IP addresses that survive without multicast
   buildhost: localhost
+  scripts:
+    posttrans: deploy/package/rpm/posttrans
 deb:
   triggers:
     interest_noawait: [/usr/sbin/raftvip-bgp, /usr/sbin/raftvip-cloud] # drivers that the daemon runs

@@ -27,38 +27,38 @@ type packager struct{ format, install, remove, purge string }
 var (
 	dpkg = packager{"deb", "dpkg --install %s", "dpkg --remove raftvip", "dpkg --purge raftvip"}
 	// Debian's rpm knows nothing of what dpkg has installed, and that of Debian 12 wants to be forced.
-	rpm = packager{"rpm", "rpm " + forced + " --nodeps -U %s", "rpm " + forced + " -e raftvip", ""}
+	rpm = packager{"rpm", "rpm " + forced + " --nodeps -U %s", "rpm " + forced + " -e raftvip raftvip-bgp", ""}
 )
 
 // TestPackageInstallsUpgradesAndPurges: a package does what its users expect of one, from the first installation to the
 // last trace.
 func TestPackageInstallsUpgradesAndPurges(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
-	files := packagesOf(t, "deb", "1.0", "1.1")
+	files := packagesOf(t, "deb", "raftvip", "1.0", "1.1")
 	t.Parallel() // only now, because the build would stall other tests
 	t.Run("here", func(t *testing.T) { livesWith(t, "/", dpkg, files) })
 	for _, root := range filepath.SplitList(os.Getenv(EnvRoots)) {
 		t.Run(filepath.Base(root), func(t *testing.T) { livesWith(t, root, dpkg, files) })
-		t.Run(filepath.Base(root)+" with rpm", func(t *testing.T) { livesWith(t, root, rpm, packagesOf(t, "rpm", "1.0", "1.1")) })
+		t.Run(filepath.Base(root)+" with rpm", func(t *testing.T) { livesWith(t, root, rpm, packagesOf(t, "rpm", "raftvip raftvip-bgp", "1.0", "1.1")) })
 	}
 }
 
-// packagesOf builds a package of each version from a source archive, for this machine's processor.
-func packagesOf(t *testing.T, format string, versions ...string) (files []string) {
+// packagesOf builds the packages of some programs in each version from a source archive, for this machine's processor.
+func packagesOf(t *testing.T, format, programs string, versions ...string) (files [][]string) {
 	t.Helper()
 	source := sourceArchive(t)
 	for _, v := range versions {
 		dir := t.TempDir()
-		cmd := exec.Command("make", "-C", source, map[string]string{"deb": "deb", "rpm": "packages"}[format], "DIST="+dir, "PROGRAMS=raftvip",
+		cmd := exec.Command("make", "-C", source, map[string]string{"deb": "deb", "rpm": "packages"}[format], "DIST="+dir, "PROGRAMS="+programs,
 			"ARCHES="+get[string](t)(goarch()), "FORMATS="+format, "PACKAGE_VERSION="+v)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 		made := get[[]string](t)(filepath.Glob(dir + "/*." + format))
-		if len(made) != 1 {
+		if len(made) != len(strings.Fields(programs)) {
 			t.Fatalf("%d packages of version %s", len(made), v)
 		}
-		files = append(files, made[0])
+		files = append(files, made)
 	}
 	return files
 }
@@ -91,15 +91,16 @@ func mayOwn(ctx context.Context, t *testing.T, machines []*netlab.Machine) {
 	}
 }
 
-func livesWith(t *testing.T, root string, p packager, files []string) {
+func livesWith(t *testing.T, root string, p packager, files [][]string) {
 	lab := netlab.ForTest(t, netlab.Options{})
 	ctx := bounded(t, 5*time.Minute)
 	installs := func(m *netlab.Machine, version int) error {
-		file := "/root/raftvip." + p.format
-		if err := m.Install(files[version], file, 0o644); err != nil {
-			return err
+		for i, file := range files[version] {
+			if err := m.Install(file, fmt.Sprintf("/root/raftvip%d.%s", i, p.format), 0o644); err != nil {
+				return err
+			}
 		}
-		line := fmt.Sprintf(p.install, file)
+		line := fmt.Sprintf(p.install, "/root/raftvip?."+p.format)
 		out, err := m.Must(ctx, line)
 		t.Logf("%s# %s\n%s", m.Name, line, out)
 		return err
@@ -128,7 +129,11 @@ func livesWith(t *testing.T, root string, p packager, files []string) {
 	does(lb3, "! systemctl is-active raftvip && systemctl start raftvip")
 	for _, m := range machines[:2] {
 		mayOwn(ctx, t, machines)
+		const stops = "journalctl --sync; journalctl -u raftvip | grep -c 'systemd.*: Stopping raftvip' || true"
 		must(t, installs(m, 1))
+		if got := strings.TrimSpace(does(m, stops)); got != "1" {
+			t.Errorf("the upgrade has restarted the daemon of %s %s times, want once", m.Name, got)
+		}
 	}
 	mayOwn(ctx, t, machines)
 	does(lb1, "grep -q mine /etc/raftvip/raftvip.conf && raftvip version | grep 1.1 && raftvip status")
