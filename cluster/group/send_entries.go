@@ -108,7 +108,7 @@ func (t *leaseTransport) answer(id string, term, index uint64, sent time.Duratio
 // request can be retried. It returns false if Raft no longer replicates to the node, or if the
 // transport closes.
 //
-// Raft's own backoff doubles up to 20 s. A node that was down for a minute would lack the newest
+// Raft's own backoff doubles up to 10.24 s. A node that was down for a minute would lack the newest
 // log, and so could not own, for that long after its return. If nothing more is written, Raft also
 // retries only after its commit timeout.
 func (t *leaseTransport) awaitAnswer(id raft.ServerID, target raft.ServerAddress) bool {

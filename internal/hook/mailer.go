@@ -230,7 +230,8 @@ func send(ctx context.Context, m config.Mail, l queuedMail) error {
 	if err != nil {
 		return fmt.Errorf("connect to %s: %w", m.Server, err)
 	}
-	if err := client.SendWithSMTPClient(session, msg); err != nil {
+	// The library also reports a failure of the RSET that follows an accepted mail.
+	if err := client.SendWithSMTPClient(session, msg); err != nil && !msg.IsDelivered() {
 		return err
 	}
 	_ = client.CloseWithSMTPClient(session) // the server has already accepted the mail

@@ -37,6 +37,7 @@ type mailServer struct {
 	addr    string
 	mails   chan string
 	refuses string // answer to MAIL FROM, or ""
+	hangsUp bool   // after it has accepted a mail
 	tls     *tls.Config
 }
 
@@ -81,6 +82,9 @@ func (s *mailServer) serve(conn net.Conn) {
 				data = false
 				s.mails <- said.String()
 				answer("250 taken")
+			}
+			if !data && s.hangsUp {
+				return
 			}
 		case command == "EHLO":
 			if _, encrypted := conn.(*tls.Conn); s.tls != nil && !encrypted {
@@ -303,6 +307,15 @@ func TestRefusedMailIsDropped(t *testing.T) {
 			t.Fatal("a mail that is refused is kept")
 		}
 	}
+}
+
+func TestAcceptedMailIsNotSentAgain(t *testing.T) {
+	s := newMailServer(t, func(s *mailServer) { s.hangsUp = true })
+	m := newMailer(slog.New(slog.DiscardHandler), nil)
+	if retry, err := m.attempt(t.Context(), mailTo(s.addr), queuedMail{subject: "failover", at: time.Now()}); retry != nil || err != nil {
+		t.Errorf("attempt = %v, %v; want no retry", retry, err)
+	}
+	oneMail(t, s, "failover")
 }
 
 // The mail and the close can both arrive just before the loop waits.

@@ -39,11 +39,11 @@ func (m *Migration) survey(ctx context.Context) error {
 	if !slices.ContainsFunc(p.PIDs, func(pid int) bool { return strconv.Itoa(pid) == main }) {
 		return api.WithHint(fmt.Errorf("%s (process %d) is not the main process of %s", p.Name, p.PIDs[0], p.Unit), "run it as a service of its own first")
 	}
-	enabled, err := m.property(ctx, p.Unit, "UnitFileState")
+	enabled, err := m.isEnabled(ctx, p.Unit)
 	if err != nil {
 		return err
 	}
-	m.old = service{Unit: p.Unit, File: p.File, Enabled: enabled == "enabled", Alias: m.KeepName, PIDFile: p.PIDFile, KeepsAddresses: p.KeepsAddresses}
+	m.old = service{Unit: p.Unit, File: p.File, Enabled: enabled, Alias: m.KeepName, PIDFile: p.PIDFile, KeepsAddresses: p.KeepsAddresses}
 	invalid := m.readFiles()
 	// The additions come before that error, because the file can fail for lack of a variable.
 	if err := cmp.Or(m.tellAdditions(ctx), invalid); err != nil {
@@ -193,4 +193,15 @@ func (m *Migration) printPlan() {
 	} else {
 		fmt.Fprintf(m.Out, "A script that stops or reloads %s will no longer move an address.\n", s.Unit)
 	}
+}
+
+// isEnabled reports whether "systemctl enable" would restore what a unit does at a boot. The unit of an init script is
+// "generated" in either case.
+func (m *Migration) isEnabled(ctx context.Context, unit string) (bool, error) {
+	fileState, err := m.property(ctx, unit, "UnitFileState")
+	if err != nil || fileState != "generated" {
+		return fileState == "enabled", err
+	}
+	wantedBy, err := m.property(ctx, unit, "WantedBy")
+	return wantedBy != "", err
 }

@@ -39,18 +39,39 @@ type Warning struct{ Text, Fix string }
 
 // A unit has the properties of a service that decide what it does at the next boot.
 type unit struct {
-	name            string
-	enabled, active bool
+	name, fileState string
+	active          bool
 	command         string
+	// wantedBy includes the units that require this one.
+	wantedBy []string
 }
 
-// AtNextBoot warns of each stopped service that is enabled, and whose VRRP part will manage one of the addresses.
+// startsAtBoot also holds for the unit of an init script, and for one that another unit starts.
+func (u unit) startsAtBoot() bool {
+	switch u.fileState {
+	case "enabled":
+		return true
+	case "masked", "enabled-runtime":
+		return false
+	}
+	return len(u.wantedBy) > 0
+}
+
+// howToDisable returns the step that ends startsAtBoot.
+func (u unit) howToDisable() string {
+	if isOwnSetting := u.fileState == "enabled" || u.fileState == "generated"; isOwnSetting {
+		return "run: systemctl disable " + u.name
+	}
+	return fmt.Sprintf("remove %s from the dependencies of %s", u.name, strings.Join(u.wantedBy, " and "))
+}
+
+// AtNextBoot warns of each stopped service that starts at a boot, and whose VRRP part will manage one of the addresses.
 // Rival covers a service that runs.
 func (s Services) AtNextBoot(ctx context.Context, addresses []netip.Addr) (all []Warning) {
 	if len(addresses) == 0 {
 		return nil
 	}
-	const properties = "--property=Id,UnitFileState,ActiveState,ExecStart"
+	const properties = "--property=Id,UnitFileState,ActiveState,ExecStart,WantedBy,RequiredBy"
 	shown, err := systemctl.Run(ctx, append([]string{"show", properties}, packagedUnits...)...)
 	if err != nil {
 		return []Warning{cannotTell("keepalived", err)}
@@ -58,14 +79,14 @@ func (s Services) AtNextBoot(ctx context.Context, addresses []netip.Addr) (all [
 	for block := range strings.SplitSeq(shown, "\n\n") {
 		// After "migrate --keep-name" the name is raftvip's, and systemd shows raftvip's own.
 		u := parseUnit(block)
-		waitsForBoot := u.enabled && !u.active
+		waitsForBoot := u.startsAtBoot() && !u.active
 		if !slices.Contains(packagedUnits, u.name) || !waitsForBoot || s.blocked(u.name) {
 			continue
 		}
 		env, err := systemctl.Environment(ctx, u.name, "")
 		if err != nil {
 			all = append(all, cannotTell(u.name, err))
-		} else if w, rivals := s.judge(u.name, expand(u.command, env), addresses); rivals {
+		} else if w, rivals := s.judge(u, expand(u.command, env), addresses); rivals {
 			all = append(all, w)
 		}
 	}
@@ -95,7 +116,9 @@ func parseUnit(block string) (u unit) {
 		case "Id":
 			u.name = value
 		case "UnitFileState":
-			u.enabled = value == "enabled"
+			u.fileState = value
+		case "WantedBy", "RequiredBy":
+			u.wantedBy = append(u.wantedBy, systemctl.Words(value)...)
 		case "ActiveState":
 			u.active = value == "active"
 		case "ExecStart":
@@ -122,7 +145,7 @@ func (s Services) blocked(name string) bool {
 }
 
 // judge reports whether a unit's command will manage one of the addresses.
-func (s Services) judge(name string, argv []string, addresses []netip.Addr) (Warning, bool) {
+func (s Services) judge(u unit, argv []string, addresses []netip.Addr) (Warning, bool) {
 	if len(argv) == 0 {
 		return Warning{}, false
 	}
@@ -133,15 +156,15 @@ func (s Services) judge(name string, argv []string, addresses []netip.Addr) (War
 	p.findFile(argv[0], s.Root)
 	file := config.LoadOutline(filepath.Join(s.Root, p.File), config.Options{ConfigID: p.ConfigID})
 	managed, found := firstShared(file, addresses)
-	text := fmt.Sprintf("%s is stopped but enabled, so after the next boot it manages %s (%s) beside raftvip", name, managed, p.File)
-	return Warning{text, remedy(name, p, file, addresses)}, found
+	text := fmt.Sprintf("%s is stopped but enabled, so after the next boot it manages %s (%s) beside raftvip", u.name, managed, p.File)
+	return Warning{text, remedy(u, p, file, addresses)}, found
 }
 
 // remedy keeps the rest of keepalived's work.
-func remedy(name string, p Process, file config.Outline, addresses []netip.Addr) string {
-	fix := "run: systemctl disable " + name
+func remedy(u unit, p Process, file config.Outline, addresses []netip.Addr) string {
+	fix := u.howToDisable()
 	if p.LVS && file.Balances {
-		fix = fmt.Sprintf("add --check to the options of %s, so that it runs only its virtual_server blocks", name)
+		fix = fmt.Sprintf("add --check to the options of %s, so that it runs only its virtual_server blocks", u.name)
 	}
 	if hasOthers := slices.ContainsFunc(file.Addresses, func(a netip.Addr) bool { return !slices.Contains(addresses, a) }); hasOthers {
 		return "if keepalived must serve its other addresses, give it a file without those of the cluster; otherwise " + fix

@@ -29,6 +29,7 @@ const trackingPrefix = "raftvip-track@"
 func trackingUnit(name string) string { return trackingPrefix + name + ".service" }
 
 const shownProperties = "--property=LoadState,ActiveState,SubState,Result,Job,MainPID,NRestarts,ControlGroup," +
+	"InactiveExitTimestampMonotonic,ActiveEnterTimestampMonotonic," +
 	"Type,RestartMode,UnitFileState,RemainAfterExit,TriggeredBy,ExecStart,ExecReload,PIDFile,NotifyAccess,Wants,WantedBy,RequiredBy"
 
 // Show implements Manager.
@@ -59,8 +60,13 @@ func parseUnit(out string) (u Unit, job, cgroup string) {
 		"Type": &u.Type, "RestartMode": &u.RestartMode, "UnitFileState": &u.UnitFileState, "ControlGroup": &cgroup,
 		"PIDFile": &u.PIDFile, "NotifyAccess": &u.NotifyAccess,
 	}
+	var startBegan, startEnded uint64
 	for line := range strings.Lines(out) {
 		switch key, value, _ := strings.Cut(strings.TrimSpace(line), "="); key {
+		case "InactiveExitTimestampMonotonic":
+			startBegan, _ = strconv.ParseUint(value, 10, 64) // 0 for never
+		case "ActiveEnterTimestampMonotonic":
+			startEnded, _ = strconv.ParseUint(value, 10, 64) // 0 for never
 		case "Job":
 			job = strings.TrimPrefix(value, "0") // older versions say 0 for none
 		case "MainPID":
@@ -89,6 +95,7 @@ func parseUnit(out string) (u Unit, job, cgroup string) {
 			}
 		}
 	}
+	u.WasActive = startEnded != 0 && startEnded >= startBegan
 	return u, job, cgroup
 }
 

@@ -13,6 +13,8 @@ type Unit struct {
 	MainPID                                  int
 	// NRestarts counts the restarts that systemd has made by itself.
 	NRestarts int
+	// WasActive means that its last start has completed.
+	WasActive bool
 	// Job is the type of the pending job, such as "restart", or "". Shutdown is set if the job is part of the machine's shutdown.
 	Job      string
 	Shutdown bool
@@ -66,6 +68,17 @@ func (u Unit) endsWithItsProcesses() bool {
 	return u.active() && u.MainPID != 0 && len(u.Cgroups) > 0 && !emptyInReload && !staysUp && !returnsAtOnce
 }
 
+// failed reports whether Result shows a crash or a failed start.
+func (u Unit) failed() bool {
+	switch u.Result {
+	case "", "success", "exec-condition": // ExecCondition has only skipped the start
+		return false
+	case "timeout": // after a complete start, only a stop can time out
+		return !u.WasActive
+	}
+	return true
+}
+
 // cause says why a service is down, or returns "" if systemd knows no reason.
 func (u Unit) cause() api.ServiceCause {
 	switch {
@@ -73,7 +86,7 @@ func (u Unit) cause() api.ServiceCause {
 		return api.ServiceAbsent
 	case u.Shutdown:
 		return api.ServiceShutDown
-	case u.Result != "" && u.Result != "success", u.SubState == "auto-restart":
+	case u.failed(), u.SubState == "auto-restart":
 		return api.ServiceCrashed
 	case u.Job == "restart":
 		return api.ServiceRestarted

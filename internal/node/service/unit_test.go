@@ -18,6 +18,7 @@ func shown(properties, jobs string) Unit {
 }
 
 func TestCauseFollowsFromSystemd(t *testing.T) {
+	const started, starting = " InactiveExitTimestampMonotonic=5 ActiveEnterTimestampMonotonic=6", " InactiveExitTimestampMonotonic=7 ActiveEnterTimestampMonotonic=6"
 	for _, tt := range []struct {
 		properties, jobs string
 		want             api.ServiceCause
@@ -30,6 +31,11 @@ func TestCauseFollowsFromSystemd(t *testing.T) {
 		{"ActiveState=activating Result=signal Job=7", "7 haproxy.service restart waiting", api.ServiceCrashed},
 		{"ActiveState=activating SubState=start Result=success", "", api.ServiceStarting},
 		{"LoadState=not-found ActiveState=inactive", "", api.ServiceAbsent},
+		{"ActiveState=failed Result=timeout" + started, "", api.ServiceStopped},
+		{"ActiveState=deactivating Result=timeout Job=7" + started, "7 nginx.service restart running", api.ServiceRestarted},
+		{"ActiveState=failed Result=timeout" + starting, "", api.ServiceCrashed},
+		{"ActiveState=failed Result=watchdog" + started, "", api.ServiceCrashed},
+		{"ActiveState=inactive Result=exec-condition", "", api.ServiceStopped},
 	} {
 		if got := shown(tt.properties, tt.jobs).cause(); got != tt.want {
 			t.Errorf("%s with %q: %q, want %q", tt.properties, tt.jobs, got, tt.want)

@@ -49,14 +49,14 @@ func New(_ context.Context, c message.Cloud, client *http.Client) (cloud.Provide
 		return nil, cloud.Fault("read credentials "+c.Credentials,
 			fmt.Errorf("cloud %q has no auth section; indent auth_url and the credentials below its key auth", name), message.Config)
 	}
-	// What is in the file counts, not the environment or other files.
+	// The library also reads OS_INTERFACE, OS_CACERT, OS_CERT and OS_KEY, and clouds-public.yaml for an entry with a profile.
 	options := []clouds.ParseOption{clouds.WithCloudsYAML(bytes.NewReader(b)), clouds.WithCloudName(name), clouds.WithRegion(c.Region)}
 	if c.Endpoint != "" {
 		options = append(options, clouds.WithIdentityEndpoint(c.Endpoint))
 	}
 	auth, where, tls, err := clouds.Parse(options...)
 	if err == nil && (tls.RootCAs != nil || tls.Certificates != nil || tls.InsecureSkipVerify) {
-		err = errors.New("cacert, cert and verify have no effect: have the system trust the certificate (update-ca-certificates)")
+		err = errors.New("cacert, cert, verify, OS_CACERT and OS_CERT have no effect: have the system trust the certificate (update-ca-certificates)")
 	}
 	if err != nil {
 		return nil, cloud.Fault("read credentials "+c.Credentials, err, message.Config)
