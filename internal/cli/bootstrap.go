@@ -523,10 +523,12 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	}
 	err = n.startService(cmd.Context(), g, data, out, cmd.ErrOrStderr())
 	switch {
-	case err != nil || !paired:
-	case n.now:
+	case err != nil:
+	case n.now && paired:
 		err = reportPair(cmd.Context(), g, out, cmd.ErrOrStderr(), routedAfterJoin)
-	default:
+	case n.now:
+		err = reportVerdict(cmd.Context(), g, out)
+	case paired:
 		fmt.Fprintln(out, newPair)
 	}
 	return err

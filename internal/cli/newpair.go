@@ -4,15 +4,17 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// This file ends join and migrate when they have made a pair.
+// This file ends join and migrate with what the cluster now survives.
 
 // newPair is what join says about a pair that does not run yet.
 const newPair = `The two nodes form a pair, which survives the loss of either node if its tie-breaker passes
@@ -29,7 +31,7 @@ func reportPair(ctx context.Context, g *globals, out, talk io.Writer, wantsRoute
 	t, isPair := awaitTiebreak(ctx, g)
 	switch {
 	case !isPair:
-		return nil
+		return reportVerdict(ctx, g, out)
 	case t == nil:
 		fmt.Fprintln(out, newPair)
 		return nil
@@ -49,7 +51,28 @@ func reportPair(ctx context.Context, g *globals, out, talk io.Writer, wantsRoute
 		return err
 	}
 	fmt.Fprintf(out, "tiebreak  %s\npromise   %s\n%s\n", tiebreakSetting(t), promiseNow(t, st.Health.State == api.Healthy), verdictText(st))
+	fmt.Fprint(out, unwatchedNote(st))
 	return nil
+}
+
+// reportVerdict ends the join of a cluster that is no pair.
+func reportVerdict(ctx context.Context, g *globals, out io.Writer) error {
+	st, err := awaitHealth(ctx, g, settlesWithin)
+	if err == nil {
+		fmt.Fprintln(out, verdictText(st))
+	}
+	return err
+}
+
+// unwatchedNote limits a promise if nothing would show that the application cannot run on the standby.
+func unwatchedNote(st api.Status) string {
+	isWatched := func(n api.Node) bool {
+		return len(n.Services) > 0 || slices.ContainsFunc(n.Checks, func(in check.InstanceReport) bool { return len(in.Terms) > 0 })
+	}
+	if slices.ContainsFunc(st.Nodes, isWatched) {
+		return ""
+	}
+	return "note: no service is tracked or checked, so that covers only the address; to find a service that could not start on the standby, run: raftvip doctor\n"
 }
 
 // A change needs newsWithin to reach both nodes' status, and a new node settlesWithin until its checks have results.
@@ -59,6 +82,9 @@ const newsWithin, settlesWithin = 2 * time.Second, 5 * time.Second
 func awaitHealth(ctx context.Context, g *globals, within time.Duration) (api.Status, error) {
 	for end := time.Now().Add(within); ; {
 		st, err := g.status(ctx)
+		if err == nil {
+			err = judge(&st, "", false)
+		}
 		if err != nil || st.Health.State == api.Healthy || time.Now().After(end) {
 			return st, err
 		}

@@ -125,7 +125,10 @@ func (g *globals) tiebreakBesideStatus(ctx context.Context) func(api.Tiebreak) s
 		if err == nil && st.Health.State != api.Healthy {
 			return tiebreakText(t, false) + "\n" + verdictText(st)
 		}
-		return tiebreakText(t, err == nil) // without a status, the promise keeps its condition
+		if err != nil { // without a status, the promise keeps its condition
+			return tiebreakText(t, false)
+		}
+		return strings.TrimSuffix(tiebreakText(t, true)+"\n"+unwatchedNote(st), "\n")
 	}
 }
 

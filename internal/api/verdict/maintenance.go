@@ -92,9 +92,17 @@ func undrainAdvice(node string) hint.Hint {
 	return hint.Run("when its maintenance is over, run", "raftvip undrain "+node)
 }
 
-// UndrainToServe is the advice for a drained node that could end an outage.
-func UndrainToServe(node string) hint.Hint {
+// undrainToServe is the advice for a drained node that could end an outage.
+func undrainToServe(node string) hint.Hint {
 	return hint.Run("to let "+node+" serve, run", "raftvip undrain "+node)
+}
+
+// UndrainAlone is undrainToServe for a pair that lacks a node. A peer that is only cut off may serve its own side of the LAN.
+func UndrainAlone(node string, peer api.AwayPeer) hint.Hint {
+	if peer.Stopped {
+		return undrainToServe(node)
+	}
+	return hint.Risk("if "+peer.Name+" is off, run", "raftvip undrain "+node)
 }
 
 // describeMaintenance returns the reason of a verdict that planned work explains.

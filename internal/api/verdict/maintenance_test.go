@@ -63,7 +63,7 @@ func TestOnlyWhatADrainExplainsIsMaintenance(t *testing.T) {
 		{"the owner's service is down", []func(status){serviceDown(0), serviceDown(1)}, "outage: service haproxy is down on the owner lb1", false},
 		{"the owner's check fails", []func(status){serviceDown(1), func(s status) { s.Nodes[0].Checks[0].Terms[0].OK = false }},
 			"degraded: script chk fails on the owner lb1", false},
-		{"the witness is off", []func(status){silent(2)}, "degraded: the cluster survives no further loss: w is silent", false},
+		{"the witness is off", []func(status){silent(2)}, "degraded: the cluster survives no further loss: w does not respond", false},
 		{"the witness has only just gone", []func(status){justSilent("w")}, "degraded: the cluster survives no further loss: 2 of 3 nodes answer", false},
 		{"the third node's service is down", []func(status){thirdCanOwn, serviceDown(1), serviceDown(2)}, "degraded: service haproxy is down on w", false},
 		{"its guard is off", []func(status){func(s status) { s.Nodes[1].Guard = "off" }},

@@ -22,7 +22,7 @@ func nextSteps(j *judge) {
 			p.Fix = removedFix
 		case p.Code == ownerUnknown.code && (NoQuorum.In(j.List) || leftOut.In(j.List)): // their fixes bring the addresses back
 			p.Fix = noFix
-		case p.Code == ownerUnknown.code && j.awaitsUndrain(): // no other node can be asked
+		case (p.Code == ownerUnknown.code || p.Code == noOwner.code) && j.awaitsUndrain(): // the tie-breaker's hint comes first
 			p.Fix = noFix
 		case p.Code == voterSilent.code:
 			p.Fix = j.silentVoterFix(j.member(p.Node))
@@ -36,7 +36,7 @@ func nextSteps(j *judge) {
 
 // awaitsUndrain reports whether the node that is left of a pair would serve after an undrain.
 func (j *judge) awaitsUndrain() bool {
-	return j.peerAway() && len(j.Tiebreak.Problems) > 0 && j.Tiebreak.Problems[0].Fix == UndrainToServe(j.Node.Name)
+	return j.peerAway() && len(j.Tiebreak.Problems) > 0 && j.Tiebreak.Problems[0].Fix == UndrainAlone(j.Node.Name, *j.Tiebreak.Away)
 }
 
 // silentVoterFix says how to bring a node of three or more back. It also covers an owner that has lost that node together

@@ -51,7 +51,7 @@ func voters(j *judge) {
 	for _, n := range j.Nodes {
 		k, age := memberSilent, display.Duration(seconds(n.ReportAge).Round(100*time.Millisecond))
 		if votes(n) && !n.Alive {
-			k, lost = voterSilent, append(lost, n.Name+" is silent")
+			k, lost = voterSilent, append(lost, n.Name+" does not respond")
 		} else if votes(n) && n.DiskFault != "" {
 			lost = append(lost, n.Name+" cannot write to its disk")
 		}
@@ -62,7 +62,7 @@ func voters(j *judge) {
 		case n.Answers:
 			j.Add(k, n.Name, "%s answers this node, but has not reached %s for %s", n.Name, c.Leader, age)
 		default:
-			j.Add(k, n.Name, "%s has been silent for %s", n.Name, age)
+			j.Add(k, n.Name, "%s has not responded for %s", n.Name, age)
 		}
 	}
 	// A follower that has not asked the leader counts the reports instead.

@@ -47,12 +47,12 @@ func ownership(j *judge) {
 			j.Add(vrrpNoOwner, "", "only a VRRP peer can serve %s, and this node cannot hear whether it does: %s", named(unserved), why).Groups = group
 		case g.Unknown && j.noneEligible(g):
 			p := j.Add(noneEligible, "", "no node serves %s: no node is eligible", named(unserved))
-			p.Groups, p.Fix = group, cmp.Or(j.undrainFix(g, UndrainToServe), p.Fix)
+			p.Groups, p.Fix = group, cmp.Or(j.undrainFix(g, undrainToServe), p.Fix)
 		case g.Unknown:
 			j.Add(ownerUnknown, "", "this node cannot tell who serves %s: %s", named(unserved), why).Groups = group
 		default:
 			p := j.Add(noOwner, "", "no node serves %s: %s", named(unserved), why)
-			p.Groups, p.Fix = group, j.undrainFix(g, UndrainToServe)
+			p.Groups, p.Fix = group, j.undrainFix(g, undrainToServe)
 		}
 	}
 }
@@ -71,7 +71,7 @@ func (j *judge) judgeMasterless(g api.Group, instances, why string) *api.Problem
 		return j.Add(ownerUnknown, "", "this node cannot tell who is the master of %s: %s", instances, why)
 	}
 	p := j.Add(noOwner, "", "no node is the master of %s: %s", instances, why)
-	p.Fix = j.undrainFix(g, UndrainToServe)
+	p.Fix = j.undrainFix(g, undrainToServe)
 	return p
 }
 

@@ -56,8 +56,11 @@ func (j *judge) serving() string {
 // the addresses, because nothing shows where the network delivers.
 func (j *judge) servingOf(wanted func(group string) bool) string {
 	verb := "serves"
-	if j.Tiebreak.IsRouted() {
+	switch {
+	case j.Tiebreak.IsRouted():
 		verb = "owns"
+	case j.peerAway() && len(j.Tiebreak.Away.Serves) > 0: // its frames on the LAN say nothing of its services
+		verb = "has"
 	}
 	parts := byMachine(slices.DeleteFunc(j.holdings(), func(h holding) bool { return !wanted(h.group) }), verb)
 	for _, g := range j.Groups {

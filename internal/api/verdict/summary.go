@@ -22,6 +22,8 @@ const (
 	// stated means that the text of the problem says who serves, or who does not.
 	stated
 	unserved
+	// partial means that one of several services is down.
+	partial
 	// contested means that another machine may get the clients.
 	contested
 	// doubtful means that a node has the addresses, but a check, a hook or the network may keep its clients unserved.
@@ -34,7 +36,7 @@ var effects = map[*Kind]effect{
 	noOwner: stated, noneEligible: stated, twoOwners: stated, addressDown: stated, vrrpAddressDown: stated, ownerUnselected: stated,
 	ownerUnknown: stated, vrrpNoOwner: stated, vrrpOwnerUnknown: stated, vrrpPeerUnselected: stated, OnlyInFile: stated,
 	SecondCluster: contested, strayCopy: contested, addressConflict: contested, deliveredElsewhere: contested,
-	ARPIgnored: doubtful, AddressUnanswered: doubtful, moveUnconfirmed: doubtful,
+	OwnerPortTranslated: partial, ARPIgnored: doubtful, AddressUnanswered: doubtful, moveUnconfirmed: doubtful,
 }
 
 // doubtfulOnHolder are the kinds that are doubtful on a node that has addresses, and concern only a failover on any other.
@@ -50,6 +52,8 @@ func (j *judge) effectOf(p api.Problem) effect {
 		return served
 	case isListed:
 		return listed
+	case k == ownerServiceDown && j.runsOneOfSeveralUnits(p):
+		return partial
 	case p.Severity == outage:
 		return unserved
 	case p.Severity == unknown:
@@ -58,6 +62,14 @@ func (j *judge) effectOf(p api.Problem) effect {
 		return doubtful
 	}
 	return served
+}
+
+// runsOneOfSeveralUnits reports whether the node of a problem tracks several units for its groups, and one of them is up.
+func (j *judge) runsOneOfSeveralUnits(p api.Problem) bool {
+	return slices.ContainsFunc(p.Groups, func(group string) bool {
+		units := slices.DeleteFunc(slices.Clone(j.servicesOf(p.Node, group)), api.Service.IsCheck)
+		return len(units) > 1 && slices.ContainsFunc(units, func(s api.Service) bool { return s.State != api.ServiceDown })
+	})
 }
 
 // concerns reports whether a problem is about a group. One without groups is about all.
@@ -96,6 +108,9 @@ func (j *judge) summary() string {
 	others := j.servingOf(func(group string) bool {
 		return !slices.ContainsFunc(j.Problems, func(p api.Problem) bool { return j.effectOf(p) != served && concerns(p, group) })
 	})
+	if concernsNoAddress := j.effectOf(worst) == unseen && len(j.holdingsOf(worst)) == 0; concernsNoAddress && others != "" {
+		return others + "; " + worst.Text
+	}
 	return strings.TrimSuffix(j.leadOf(worst)+worst.Text+"; "+others, "; ")
 }
 
@@ -116,6 +131,8 @@ func (j *judge) leadOf(p api.Problem) string {
 		return noServer + ": "
 	case unseen:
 		return unknownServer + ": "
+	case partial:
+		return holders + "not all clients are served: "
 	case contested:
 		return holders + "clients may reach the wrong machine: "
 	case doubtful:

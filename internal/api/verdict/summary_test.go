@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/api/hint"
 )
 
 // saysWhoServes matches a first line that says who serves, or that nobody does, or that the node cannot tell.
@@ -41,13 +40,23 @@ func TestFirstLineSaysWhoServes(t *testing.T) {
 		return func(s status) { s.VRRP = []api.VirtualRouter{v} }
 	}
 	peer := &api.VRRPMaster{Address: netip.MustParseAddr("192.0.2.2")}
+	secondService := func(s status) {
+		s.Groups[0].Nodes[0].Services = append(s.Groups[0].Nodes[0].Services, api.Service{Name: "named", State: api.ServiceUp})
+	}
+	onlyVRRP := func(s status) {
+		s.VRRP = []api.VirtualRouter{{Instance: "web", Mode: "only", Up: true, Addresses: s.Groups[0].Addresses}}
+		s.Cluster.Leader, s.Groups[0] = "", api.Group{Name: "default", Why: "WHY"}
+	}
 	onWitness := func(s status) { s.Node.Name, s.Groups[0].Nodes[0].VRRPBackupOf = "w", []string{"web"} }
 	const doubt = "degraded: lb1 has 192.0.2.10, but clients may be unserved: "
 	for want, changes := range map[string][]func(status){
-		"healthy: lb1 serves 192.0.2.10":                                                               nil,
-		"degraded: lb1 serves 192.0.2.10; lb2 is away":                                                 {away(api.AwayPeer{Name: "lb2"})},
-		"degraded: lb1 serves 192.0.2.10; service haproxy is down on lb2":                              {serviceDown(1)},
-		"degraded: a VRRP router serves 192.0.2.10; service haproxy is down on lb1":                    {onWitness, serviceDown(0)},
+		"healthy: lb1 serves 192.0.2.10":                                                                       nil,
+		"degraded: lb1 serves 192.0.2.10; lb2 is away":                                                         {away(api.AwayPeer{Name: "lb2"})},
+		"degraded: lb1 serves 192.0.2.10; service haproxy is down on lb2":                                      {serviceDown(1)},
+		"degraded: a VRRP router serves 192.0.2.10; service haproxy is down on lb1":                            {onWitness, serviceDown(0)},
+		"outage: lb1 has 192.0.2.10, but not all clients are served: service haproxy is down on the owner lb1": {serviceDown(0), secondService},
+		"unknown: lb1 serves 192.0.2.10; WHY":                                                                  {onlyVRRP},
+		"degraded: lb1 has 192.0.2.10; lb2 is away":                                                            {away(api.AwayPeer{Name: "lb1", Runs: true, Serves: []string{"default"}})},
 		doubt + "lb2 is away":                                                                          {away(api.AwayPeer{Name: "lb2", Unconfirmed: true})},
 		doubt + "script chk fails on the owner lb1":                                                    {fullDisk, checkFails(0)},
 		doubt + "script chk fails on the owner lb1; lb2 serves 192.0.2.20":                             {secondGroup, checkFails(0)},
@@ -74,7 +83,7 @@ func TestFirstLineSaysWhoServes(t *testing.T) {
 func TestDrainedNodeIsTheFirstHintOfAnOutage(t *testing.T) {
 	survivor := func(s *api.Status) {
 		s.Cluster.Leader = ""
-		s.Tiebreak = &api.Tiebreak{Away: &api.AwayPeer{Name: "lb2"}, Problems: []api.TiebreakProblem{{What: "WHY", Fix: UndrainToServe("lb1")}}}
+		s.Tiebreak = &api.Tiebreak{Away: &api.AwayPeer{Name: "lb2"}, Problems: []api.TiebreakProblem{{What: "WHY", Fix: UndrainAlone("lb1", api.AwayPeer{Name: "lb2"})}}}
 	}
 	for name, change := range map[string]func(*api.Status){
 		"the leader knows that nobody owns": func(*api.Status) {},
@@ -87,7 +96,7 @@ func TestDrainedNodeIsTheFirstHintOfAnOutage(t *testing.T) {
 		st.Groups[0].Nodes = []api.GroupNode{{Name: "lb1"}, {Name: "lb2"}}
 		change(&st)
 		Judge(&st, time.Now(), nil)
-		if first := Lines(st, false)[0]; first != (Line{Fix: hint.Run("to let lb1 serve, run", "raftvip undrain lb1")}) {
+		if first := Lines(st, false)[0]; first.Fix.Command != "raftvip undrain lb1" || first.Fix.Harmless != (st.Tiebreak == nil) {
 			t.Errorf("%s: %s is followed by %+v", name, st.Health, first)
 		}
 	}

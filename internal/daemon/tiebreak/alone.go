@@ -91,7 +91,7 @@ func (s *Service) survivorFacts() survivorFacts {
 		if addr := s.lan.Gateway().Addr; addr.IsValid() {
 			gateway = "the gateway " + addr.String()
 		}
-		out.hindrance = "it must reach " + gateway + ", or it may be the one that is cut off"
+		out.hindrance = "without an answer of " + gateway + ", it may be the one that is cut off"
 		if s.lan.GatewayIsSilent() || s.keeper.Status().Own.Preflight.Fault != "" {
 			out.waive = s.howToWaive()
 		}
@@ -134,8 +134,8 @@ func (d *description) alone(t state.Tiebreak) {
 			"%s, and the provider still lists the addresses on another machine", peer)
 	case (onLAN || holds) && (d.serving || d.empty):
 		d.problem(start, "%s", d.lastingAbsence())
-	case (onLAN || holds) && d.drained:
-		d.problem(verdict.UndrainToServe(d.self), "%s, and %s is drained", peer, d.self)
+	case (onLAN || holds) && !d.Away.Runs && d.drained:
+		d.problem(verdict.UndrainAlone(d.self, *d.Away), "%s, and %s is drained", peer, d.self)
 		return // no other step is as quick
 	case (onLAN || holds) && !d.Away.Runs && d.unselected:
 		hindered(hint.Say("start %s; or make sure that it is off, and promote the application on %s so that the check passes", d.peer, d.self), d.hindrance)
@@ -169,7 +169,7 @@ func (d *description) absence() string {
 	case d.Away.Runs:
 		return d.peer + " runs, but no connection to it works"
 	case d.Away.Stopped:
-		return d.peer + " was stopped"
+		return "raftvip was stopped on " + d.peer
 	}
 	return d.peer + " does not respond"
 }

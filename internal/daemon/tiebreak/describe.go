@@ -203,7 +203,7 @@ func (d *description) risks(t state.Tiebreak) {
 		case n.Fault != "" && s.Away:
 			d.problem(retestFix, "%s cannot use the tie-breaker: %s", n.Name, n.Fault)
 		case n.Fault != "":
-			d.problem(retestFix, "%s could not go on without %s: %s", n.Name, d.Nodes[1-i].Name, n.Fault)
+			d.problem(retestFix, "if %s fails, %s cannot serve, because its test of the tie-breaker fails: %s", d.Nodes[1-i].Name, n.Name, n.Fault)
 		}
 	}
 	if len(d.Problems) == 0 {

@@ -36,7 +36,7 @@ func TestDescribe(t *testing.T) {
 		"a group lacks the voter":    {register, func(f *facts) { f.status.Complete = false }, false, "not in force yet"},
 		"another setting is due":     {lan, func(f *facts) { f.setting.Mode = register }, false, "not in force yet"},
 		"the peer has not tested":    {lan, func(f *facts) { f.status.Peer.Preflight.Done = false }, false, "not been tested"},
-		"the peer's test failed":     {register, func(f *facts) { f.status.Peer.Preflight.Fault = "denied" }, false, "lb2 could not go on without lb1: denied"},
+		"the peer's test failed":     {register, func(f *facts) { f.status.Peer.Preflight.Fault = "denied" }, false, "if lb1 fails, lb2 cannot serve, because its test of the tie-breaker fails: denied"},
 		"the peer cannot save":       {register, func(f *facts) { f.status.Peer.DiskFault = "read-only" }, false, "read-only"},
 		"the vote is still held":     {register, func(f *facts) { f.status.Own.Stance = pair.Holder }, false, "if lb1 fails now"},
 		"the peer is a round behind": {register, func(f *facts) { f.status.Own.Round++ }, false, "not caught up"},

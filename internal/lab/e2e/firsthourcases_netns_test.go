@@ -136,7 +136,7 @@ func TestFirstHourCaseOfAResetInTrouble(t *testing.T) {
 	f.run(lb2, "raftvip reset --yes")
 	rejoin()
 	f.run(lb2, "systemctl stop raftvip")
-	f.prints(lb1, "raftvip status", "lb1 serves 192.0.2.10; lb2 was stopped")
+	f.prints(lb1, "raftvip status", "lb1 serves 192.0.2.10; raftvip was stopped on lb2")
 	f.run(lb1, f.hinted(lb2, "raftvip reset --yes", "still lists lb2"))
 	rejoin()
 

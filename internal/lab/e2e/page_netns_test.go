@@ -160,7 +160,7 @@ func TestStatusPageOfOtherNodes(t *testing.T) {
 	b.shows("#groups", "web", "mail", "110")
 	b.await(`document.querySelectorAll("#timeline > b").length === 2`)
 	must(t, n2.Kill())
-	b.shows("#causes", "no quorum")
+	b.shows("h1", "no node serves", "no quorum")
 	b.shows("#timeline", "no owner is known since")
 	b.await(`document.querySelector("#banner").className === "bad"`)
 

@@ -50,7 +50,7 @@ func TestFirstHourCasePageOfThePair(t *testing.T) {
 	lost := time.Now()
 	must(t, lb2.LosePower())
 	b.shows("h1", "outage", "no node serves 192.0.2.10")
-	b.await(`document.querySelector("#banner .hint code")?.textContent === "raftvip undrain lb1"`)
+	b.shows("#fix", "if lb2 is off, run: raftvip undrain lb1")
 	b.await(speaksNoRaft)
 	const unserved = `spansOf(latest.status.groups[0], latest.history, Date.parse(latest.now)).gaps.at(-1).begin`
 	if before := lost.Sub(time.UnixMilli(int64(b.eval(unserved).(float64)))); before > 5*time.Second {

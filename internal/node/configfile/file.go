@@ -76,7 +76,7 @@ func Open(s Settings, log *slog.Logger) *File {
 	f.Applied.Subscribe(&f.Changed)
 	if f.config, f.path, f.read, f.refused = s.load(true); f.refused != nil {
 		f.config, f.unusable = s.bare(), true
-		f.fallback = "this node votes but cannot own addresses: it has no earlier configuration"
+		f.fallback = "this node is a member, but cannot own addresses: it has no earlier configuration"
 	}
 	return f
 }

@@ -21,28 +21,60 @@ type Offer struct{ Gain, Command string }
 // service of that name.
 func Offers(file *config.Config, tracked []string, runs func(name string) bool) (all []Offer) {
 	hasMasterHook := slices.ContainsFunc(file.Instances, file.HasMasterHook)
-	for _, name := range checkedProcesses(file) {
+	names := slices.DeleteFunc(checkedForAllGroups(file), func(name string) bool {
 		// A restart would become a failover, which costs data if a hook promotes the standby.
 		mayHaveRole := file.SelectsWriter() || hasMasterHook && !settings.IsProxy(name)
-		if slices.Contains(tracked, name) || mayHaveRole || HookControls(file, name) || !runs(name) {
-			continue
-		}
+		return slices.Contains(tracked, name) || mayHaveRole || HookControls(file, name) || !runs(name)
+	})
+	hasOtherService := slices.ContainsFunc(slices.Concat(names, tracked), func(name string) bool { return !settings.IsProxy(name) })
+	cannotDrain := func(in *config.Instance) bool {
+		return in.DrainWritten && in.DrainConnections == 0 || in.DrainObstacle() != ""
+	}
+	drains := !hasOtherService && !slices.ContainsFunc(file.Instances, cannotDrain)
+	for _, name := range names {
 		gain := fmt.Sprintf("a check looks for the process %s; if raftvip tracks its service too, the addresses leave before a restart", name)
-		if settings.IsProxy(name) {
+		switch {
+		case drains:
 			gain += ", and downloads finish"
+		case !settings.IsProxy(name):
+			gain += ", so each restart becomes a failover"
 		}
 		all = append(all, Offer{gain, "raftvip service track " + name})
 	}
 	return all
 }
 
+// checkedForAllGroups returns the processes whose checks move all of the cluster's addresses, as a tracked service would.
+func checkedForAllGroups(file *config.Config) []string {
+	byGroup := make(map[string][]string)
+	var names []string
+	for _, in := range file.Instances {
+		if !in.Shared() {
+			continue
+		}
+		group, checked := "", checkedProcesses(file, in)
+		if file.Raft.Ownership == config.Separate {
+			group = in.OwnershipGroup()
+		}
+		byGroup[group], names = append(byGroup[group], checked...), append(names, checked...)
+	}
+	for _, checked := range byGroup {
+		names = slices.DeleteFunc(names, func(name string) bool { return !slices.Contains(checked, name) })
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // processCheck matches a command line that only tests whether a process or a service of some name runs.
 var processCheck = regexp.MustCompile(`^(?:pgrep|pidof|(?:killall|pkill) -0|systemctl is-active)(?: -\S+)* ([A-Za-z]\w[\w.@-]*?)(?:\.service)?(?: -\S+)*$`)
 
-// checkedProcesses returns the names that the tracked checks look for, sorted.
-func checkedProcesses(file *config.Config) (names []string) {
+// checkedProcesses returns the names that an instance's checks look for.
+func checkedProcesses(file *config.Config, in *config.Instance) (names []string) {
+	has := func(refs []config.TrackRef, name string) bool {
+		return slices.ContainsFunc(refs, func(r config.TrackRef) bool { return r.Name == name })
+	}
 	for _, s := range file.Scripts {
-		if len(s.Argv) == 0 || !file.Tracks(s) || s.Reverse {
+		if len(s.Argv) == 0 || !has(in.TrackScripts, s.Name) || s.Reverse {
 			continue
 		}
 		if found := processCheck.FindStringSubmatch(filepath.Base(s.Argv[0]) + " " + strings.Join(s.Argv[1:], " ")); found != nil {
@@ -50,15 +82,11 @@ func checkedProcesses(file *config.Config) (names []string) {
 		}
 	}
 	for _, p := range file.Processes {
-		tracks := func(in *config.Instance) bool {
-			return slices.ContainsFunc(in.TrackProcesses, func(r config.TrackRef) bool { return r.Name == p.Name })
-		}
-		if name := filepath.Base(p.Command); slices.ContainsFunc(file.Instances, tracks) && !p.Reverse && unitName.MatchString(name) {
+		if name := filepath.Base(p.Command); has(in.TrackProcesses, p.Name) && !p.Reverse && unitName.MatchString(name) {
 			names = append(names, name)
 		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return names
 }
 
 var (

@@ -15,7 +15,10 @@ func TestWhenTrackingIsOffered(t *testing.T) {
 	starter := filepath.Join(t.TempDir(), "hook")
 	testutil.Must(t, os.WriteFile(starter, []byte("#!/bin/sh\nUNIT=haproxy\nsystemctl start $UNIT\n"), 0o755))
 	script := func(line string) string { return "vrrp_script alive {\nscript \"" + line + "\"\n}\n" }
-	const tracks = "track_script { alive }\n"
+	const tracks, separate = "track_script { alive }\n", "raft {\nownership separate\n}\n"
+	second := func(lines string) string {
+		return "vrrp_instance W {\nvirtual_ipaddress { 192.0.2.20/24 }\n" + lines + "}\n"
+	}
 	for name, tt := range map[string]struct {
 		check, lines string
 		tracked      []string
@@ -26,6 +29,10 @@ func TestWhenTrackingIsOffered(t *testing.T) {
 		"systemctl":                    {check: script("systemctl is-active --quiet redis-server.service"), lines: tracks, want: "redis-server"},
 		"a tracked process":            {check: "vrrp_track_process p {\nprocess haproxy\n}\n", lines: "track_process { p }\n", want: "haproxy"},
 		"a hook that only reports":     {check: script("pidof haproxy"), lines: tracks + "notify_master /bin/true\n", want: "haproxy"},
+		"one owner for two instances":  {check: script("pidof haproxy") + second(""), lines: tracks, want: "haproxy"},
+		"two groups with the check":    {check: separate + script("pidof haproxy") + second(tracks), lines: tracks, want: "haproxy"},
+		"a group without the check":    {check: separate + script("pidof haproxy") + second(""), lines: tracks},
+		"plain VRRP":                   {check: script("pidof haproxy"), lines: tracks + "vrrp only\ninterface eth0\nvirtual_router_id 1\n"},
 		"an unused script":             {check: script("pidof haproxy")},
 		"a request":                    {check: script("curl -f http://127.0.0.1/haproxy"), lines: tracks},
 		"no such service":              {check: script("pidof java"), lines: tracks},
@@ -45,6 +52,25 @@ func TestWhenTrackingIsOffered(t *testing.T) {
 		}
 		if !slices.Equal(got, strings.Fields(tt.want)) {
 			t.Errorf("%s: the offers are %q, want %q", name, got, tt.want)
+		}
+	}
+}
+
+func TestOfferPromisesDownloadsOnlyIfTheyDrain(t *testing.T) {
+	for _, tt := range []struct{ process, lines, tracked, want string }{
+		{"haproxy", "", "nginx", ", and downloads finish"},
+		{"haproxy", "", "named", "before a restart"},
+		{"haproxy", "drain_connections 0\n", "", "before a restart"},
+		{"mariadb", "", "", "each restart becomes a failover"},
+	} {
+		text := "vrrp_script alive {\nscript \"pidof " + tt.process + "\"\n}\n" +
+			"vrrp_instance V {\nvirtual_ipaddress { 192.0.2.10/24 }\ntrack_script { alive }\n" + tt.lines + "}\n"
+		file, problems := config.LoadBytes("x", []byte(text), config.Options{HostName: "lb1"})
+		if file == nil {
+			t.Fatal(problems)
+		}
+		if got := Offers(file, strings.Fields(tt.tracked), func(string) bool { return true }); len(got) != 1 || !strings.HasSuffix(got[0].Gain, tt.want) {
+			t.Errorf("%+v: the offers are %q", tt, got)
 		}
 	}
 }

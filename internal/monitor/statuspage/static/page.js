@@ -208,7 +208,8 @@ function spansOf(group, history, now) {
     // Without a quorum no node records when the last owner stopped, but this daemon may have seen it.
     const endIsUnrecorded = next ? next.to : !group.owner, lastOwned = !next && Date.parse(latest.last_owned?.[group.name]);
     if (endIsUnrecorded && lastOwned) {
-      tenure.end = Math.max(lastOwned, begin);
+      const lost = latest.status.nodes.find((n) => n.name === m.to && !n.alive && n.report_age_seconds >= 0);
+      tenure.end = Math.max(lastOwned, begin, lost ? now - 1000 * lost.report_age_seconds : 0);
       gaps.push(span("maybe", tenure.end, end, "no owner is known since " + clock(tenure.end)));
     } else if (endIsUnrecorded) Object.assign(tenure, { kind: "unsure", text: tenure.text + ", until an unknown time" });
   });
