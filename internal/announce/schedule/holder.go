@@ -38,6 +38,16 @@ func (s *State) recordError(e *message.Error) {
 
 // A holder is the node that the provider has last confirmed. A provider goes on delivering there while its API is down.
 // The nodes report it to each other, so that it outlives the restart of a daemon.
+//
+// confirmed.Node is this node, another node, or "" if the holder is unknown. With Settings.ByAPI, each Tick first adopts
+// a peer's record with a higher Seq. followHolder then applies this node's own answers. Each of these changes increments Seq:
+//
+//	other or unknown -> this node  The addresses are seen here.
+//	this node        -> unknown    The addresses are seen on another machine, or unassigned.
+//
+// Invariants:
+//   - confirmed.Seq never decreases, except that Configure.Replaced resets it.
+//   - isSelf, isPeer and isOnlyPeer change only at a Tick. They are outdated between forget and the next Tick.
 type holder struct {
 	confirmed api.Confirmed
 	// isOnlyPeer means that it is the other node of a pair.

@@ -10,6 +10,30 @@ import (
 const maxFaults = 3
 
 // A round lasts from one change of the ownership, or of an owner's addresses, to the next.
+//
+// The request that is planned (next) or in flight (open) gives the state of a round:
+//
+//	idle       no request
+//	asking     ensure
+//	verifying  observe
+//	releasing  release
+//
+// followLease begins a round. An owner begins it asking. A former owner begins it releasing if its lease had time
+// left, and otherwise idle. These transitions happen within a round:
+//
+//	asking    -> verifying  The request has succeeded, or has met a conflict (requestAfter).
+//	asking    -> asking     The request has failed otherwise, or the driver has exited meanwhile.
+//	verifying -> verifying  The read shows the addresses here, or has failed while failed.count is 0.
+//	verifying -> asking     The read has any other result, or the driver has exited (driverExited).
+//	                        The peer's return and a vacancy also replace a planned read (ensureNow).
+//	idle      -> releasing  A probe's port may be open, and the instance is removed or not owned (tick).
+//	releasing -> idle       The driver has answered, even with an error.
+//
+// Invariants:
+//   - At most one of next and open is set.
+//   - The round is asking or verifying if and only if epoch is not 0.
+//   - seen.here, seen.unassigned and failed are zero unless this node owns.
+//   - number never decreases, and epoch changes only together with number.
 type round struct {
 	number, revision uint64
 	// epoch and until are those of the last Lease. releasedEpoch is the epoch that a planned release has ended.

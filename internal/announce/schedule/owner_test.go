@@ -61,7 +61,7 @@ func TestRequestScheduleFollowsOwnership(t *testing.T) {
 		"nobody says who has them":        {own(s, 5, "ensure 1s"), answer(s, yes, "observe 2s"), answer(2*s, no(message.Auth, 0), "observe 32s")},
 		"what has failed is over with it": {own(s, 5, "ensure 1s"), answer(s, no(message.Auth, 0), "ensure 31s, failing"), step{at: s, level: &Lease{}, want: "release 1s"}},
 	} {
-		n := newPlainNode()
+		n := newPlainNode(t)
 		for i, step := range steps {
 			if n.now = step.at; step.level != nil {
 				n.step(*step.level)
@@ -86,8 +86,8 @@ func TestRequestScheduleFollowsOwnership(t *testing.T) {
 }
 
 // newPlainNode returns a standby whose announcer is no cloud.
-func newPlainNode() *node {
-	n := &node{config: Settings{Timing: Timing{Timeout: time.Minute, Verify: 30 * time.Second, Preflight: time.Hour}}}
+func newPlainNode(t *testing.T) *node {
+	n := &node{t: t, config: Settings{Timing: Timing{Timeout: time.Minute, Verify: 30 * time.Second, Preflight: time.Hour}}}
 	n.run(0)
 	return n
 }
@@ -109,7 +109,7 @@ func TestOnlyANewRoundReplacesAnOpenRequest(t *testing.T) {
 		"other addresses": {true, owns, "preflight 5;ensure 5;"},
 		"a hand-over":     {false, Lease{}, "release 5;"},
 	} {
-		n, got := newPlainNode(), ""
+		n, got := newPlainNode(t), ""
 		n.step(owns)
 		open := n.step(Tick{}).Send[0]
 		n.step(Configure{Settings: n.config, Replaced: tt.replaced})
@@ -125,7 +125,7 @@ func TestOnlyANewRoundReplacesAnOpenRequest(t *testing.T) {
 
 // A move that cannot be confirmed is neither delivered nor failing, however long that lasts.
 func TestUnconfirmedMoveIsNeitherDoneNorFailed(t *testing.T) {
-	n := newPlainNode()
+	n := newPlainNode(t)
 	n.step(Lease{Epoch: 1, Until: time.Hour})
 	throttled := message.Answer{Error: &message.Error{Class: message.Throttled}}
 	for i, a := range []message.Answer{{OK: true, Pending: true}, throttled, throttled, throttled, {OK: true, Here: true}} {
@@ -138,7 +138,7 @@ func TestUnconfirmedMoveIsNeitherDoneNorFailed(t *testing.T) {
 
 // announce test and the history wait for the time of a move, also of one that only a read has confirmed.
 func TestMoveEndsAfterAConflict(t *testing.T) {
-	n := newPlainNode()
+	n := newPlainNode(t)
 	n.now = time.Minute
 	n.step(Lease{Epoch: 1, Until: time.Hour})
 	n.answer(message.Answer{Error: &message.Error{Class: message.Conflict}})

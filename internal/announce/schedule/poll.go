@@ -17,6 +17,21 @@ const (
 )
 
 // A poll has the reads of a node that may not ask for the addresses.
+//
+// While the peer is missing, polledApart moves a poll between these states:
+//
+//	here       here is set. A read that contradicts it is not trusted before split.staleUntil and split.unseenUntil.
+//	elsewhere  Neither here nor vacant is set.
+//	vacant     At least readsToBelieve trusted reads have shown the same location, which is a stranger or nowhere.
+//	           The location nowhere must also have lasted for longestGap.
+//
+// A failed poll ends a vacancy. Once the claim is used, so does an owner's reply that leaves round.failed.count above 0.
+// A failure clears here only if an address was deleted. The poll starts afresh when the peer goes missing (followPeer),
+// and when the provider confirms an owner's request (arrived).
+//
+// Invariants:
+//   - At most one read is in flight, and open is set for exactly that time. open thus outlasts rounds and fresh starts.
+//   - vacant implies reached and repeated, and excludes here.
 type poll struct {
 	open  bool
 	at    time.Duration

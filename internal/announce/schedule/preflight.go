@@ -10,6 +10,12 @@ import (
 const firstPreflightPause = 5 * time.Second
 
 // A preflight has the checks of whether this node could announce the addresses. With the zero value, a check is due.
+//
+// A node starts fit. A failed check makes it unfit, unless the check was throttled. Only a successful check makes it fit again.
+//
+// Invariants:
+//   - unfit implies that failed is not 0.
+//   - A Tick sends no check while open is set. CheckNow always sends one, and the first Reply clears open.
 type preflight struct {
 	open   bool
 	at     time.Duration

@@ -15,7 +15,7 @@ func TestPreflightIsRepeatedWithBackoff(t *testing.T) {
 		{Preflight: 5 * time.Minute, Retry: 20 * time.Second}: "[5m0s 5s 10s 20s 20s 20s 20s 20s 5m0s]",
 		{Preflight: 5 * time.Second}:                          "[5s 5s 5s 5s 5s 5s 5s 5s 5s]",
 	} {
-		var n node
+		n := node{t: t}
 		var got []time.Duration
 		n.step(Configure{Settings: Settings{Timing: timing}})
 		for i, a := range []message.Answer{{OK: true}, no, no, no, no, no, no, no, {OK: true}} {
@@ -33,7 +33,7 @@ func TestPreflightIsRepeatedWithBackoff(t *testing.T) {
 }
 
 func TestThrottledPreflightKeepsTheVerdict(t *testing.T) {
-	n := newStandby()
+	n := newStandby(t)
 	for i, step := range []struct {
 		class    message.Class
 		obstacle bool

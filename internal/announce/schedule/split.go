@@ -13,6 +13,26 @@ const (
 )
 
 // A split keeps two nodes that do not hear each other from moving the addresses back and forth: each may claim them once.
+//
+// A split has three states. A release is sent in any of them.
+//
+//	together   apart is false. claimed is kept up to date, but restricts nothing.
+//	unclaimed  apart is true. An owner may send its planned requests, and a standby polls.
+//	claimed    apart and claimed are true. The node polls. An owner may ask or verify only during a vacancy.
+//
+// Transitions:
+//
+//	together  -> claimed    The peer goes missing while claimed is set, or while an owner
+//	                        of at least Timing.Timeout sees the addresses here (followPeer).
+//	together  -> unclaimed  The peer goes missing at any other time.
+//	unclaimed -> claimed    The provider confirms this node's move, or an owner of at least Timing.Timeout (confirm).
+//	claimed   -> unclaimed  The Lease that follows Configure.Replaced begins a new round (restart).
+//	any       -> together   The peer is back.
+//
+// Invariants:
+//   - In the state claimed, no ensure request is sent unless poll.vacant is set.
+//   - A change of the epoch alone does not end the state claimed.
+//   - unseenUntil is 0 or later than staleUntil.
 type split struct {
 	apart bool
 	// since is when this node's ownership began. claimed means that it has got the addresses since.

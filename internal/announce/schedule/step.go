@@ -9,6 +9,19 @@ import (
 )
 
 // A State is the progress of one announcer for one instance. The zero value is ready for a Configure.
+//
+// A State combines five state machines: round, split, poll, preflight and holder. Each type lists its own states
+// and invariants. At each Tick, choose decides whether the round or the poll may send. Preflight checks run beside both.
+//
+// The caller must keep these rules:
+//   - Each Request gets one Reply, even after a new round has begun. Otherwise an open poll blocks all later polls.
+//   - A Reply has an Error unless it is OK.
+//   - A Tick that has Removed, or lacks Owned, follows a Lease with Epoch 0.
+//
+// Invariants:
+//   - Only a Tick sends a request with Request.InRound, and it sends at most one.
+//   - A stale Reply changes nothing but poll.open.
+//   - mayListen is set when a probe's ensure request is sent. Only the Reply to a release of the current round clears it.
 type State struct {
 	settings Settings
 	// revision counts the replacements of the driver or the addresses.

@@ -15,6 +15,7 @@ import (
 // A node steps a State beside a provider that answers at once.
 type node struct {
 	State
+	t      *testing.T
 	now    time.Duration
 	config Settings
 	lease  Lease
@@ -28,16 +29,18 @@ type node struct {
 }
 
 // newStandby returns lb1, whose peer has the address.
-func newStandby() *node {
+func newStandby(t *testing.T) *node {
 	timing := Timing{Timeout: 15 * time.Second, Verify: 10 * time.Second, Preflight: 5 * time.Minute, Retry: 20 * time.Second}
-	n := &node{config: Settings{Node: "lb1", Timing: timing, ByAPI: true, ByProvider: true}, assignedTo: "lb2"}
+	n := &node{t: t, config: Settings{Node: "lb1", Timing: timing, ByAPI: true, ByProvider: true}, assignedTo: "lb2"}
 	n.facts.Peers = map[string][]api.Announcer{"lb2": {{Names: []string{"lb2"}}}}
 	n.run(0)
 	return n
 }
 
 func (n *node) step(in Input) (out Output) {
+	before := n.State
 	n.State, out = n.Step(n.now, in)
+	checkInvariants(n.t, before, in, n.State, out)
 	return out
 }
 
@@ -156,7 +159,7 @@ func TestWhenANodeAsksWaitsAndYields(t *testing.T) {
 	}
 	for _, row := range rows {
 		cells := strings.Split(strings.Trim(row, "| "), " | ")
-		name, want, n := cells[0], cells[2], newStandby()
+		name, want, n := cells[0], cells[2], newStandby(t)
 		if situations[name] == nil {
 			t.Fatalf("%q has no test", name)
 		}
@@ -179,7 +182,7 @@ func TestWhenAStandInBelievesTheReadsAfterItsMove(t *testing.T) {
 		"they are unassigned":         {"lb1", "", false, "ask 16;"},
 		"the peer may be moving them": {"lb1", "", true, "ask 62;"},
 	} {
-		n := newStandby()
+		n := newStandby(t)
 		n.own()
 		n.lease.Apart, n.config.RemovesFirst, n.config.Timeout = true, tt.removesFirst, time.Minute
 		n.run(0)
