@@ -26,6 +26,18 @@ type period struct {
 }
 
 // periods is the loop's record of who owned the group and when.
+//
+// becomeOwner begins this node's own period, also after a lapse. The period then passes through three states:
+//
+//	coming    upAt is 0. Some address may still come up.
+//	up        upAt is set, so an owner's View has Announced. The history entry waits while monitor.unsettled is set.
+//	recorded  writeTakeover has built the history entry. A stand-in keeps the entry in standIn.unrecorded.
+//
+// recordTakeover makes both transitions. If a lapse interrupts them, recordInterrupted may make them when the node resumes.
+//
+// Invariants:
+//   - recorded implies that upAt is set.
+//   - firstTerm is 0 until this node first owns. It changes only on the way from the state standby to owning, and never exceeds term.
 type periods struct {
 	latest     period        // the newest period known to this node
 	previous   period        // the period before this node's own

@@ -16,6 +16,13 @@ const lapseGrace = time.Second
 // A lapse is the time after an owner has shut its gate in which it may still resume without a
 // transition. It permits nothing: the node is a standby, and only decide opens the gate again. The
 // zero value means no lapse.
+//
+// Only beginLapse starts a lapse, and only resume and endLapse clear it. Owner lists those transitions.
+//
+// Invariants of an active lapse:
+//   - Its fields do not change, so nothing extends the grace period.
+//   - term equals periods.term.
+//   - until is since plus lapseGrace with Config.Silent, and otherwise equals since.
 type lapse struct {
 	term         uint64        // the term in which the node last owned
 	since, until time.Duration // the start of the silence and the end of the grace period

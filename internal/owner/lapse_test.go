@@ -66,7 +66,7 @@ func newStandbyRig() *leaseRig {
 func (r *leaseRig) step(t *testing.T, s group.Standing) {
 	t.Helper()
 	r.now, r.standing = r.now+100*time.Millisecond, s
-	r.o.step(t.Context())
+	checkedStep(t, r.o)
 	valid := s.LeaseUntil > r.now
 	if _, open := r.o.cfg.Gate.Term(); open != valid || r.o.View().Owning != valid || r.told.Owning != valid {
 		t.Fatalf("with %+v: gate open %v, view %+v, report %+v", s, open, r.o.View(), r.told)

@@ -16,15 +16,15 @@ func TestDrainedOwnerAsksTheNextNode(t *testing.T) {
 		ClusterID: "c", Nodes: map[string]state.NodeRecord{"id1": {ID: "id1", Name: "lb1"}, "id2": {ID: "id2", Name: "lb2"}},
 	}}
 	g.o = ownerOf(g)
-	g.o.step(t.Context())
+	checkedStep(t, g.o)
 	g.drained = true
-	g.o.step(t.Context())
+	checkedStep(t, g.o)
 	g.o.slot.slots = NewSlots(1)
 	g.o.slot.slots.tryAcquire()
-	if next := g.o.step(t.Context()); next > time.Millisecond {
+	if next := checkedStep(t, g.o); next > time.Millisecond {
 		t.Errorf("pauses for %v", next)
 	}
-	g.o.step(t.Context())
+	checkedStep(t, g.o)
 	if want := []string{"prepare, others wait", "transfer to id2, saying nothing, others wait"}; !slices.Equal(g.did, want) {
 		t.Errorf("did %q, want %q", g.did, want)
 	}

@@ -24,6 +24,33 @@ const (
 
 // An Owner is the loop that decides whether this node owns one group. It gives a group up in the
 // safe order: first the gate, then the handover, then the addresses.
+//
+// The fields state and lapse give three states:
+//
+//	standby  state is standby, and no lapse is active. The gate is shut, and the Keeper deletes the addresses.
+//	owning   state is owning. The loop has opened the gate, and the Keeper brings the addresses up.
+//	lapsed   state is standby, and a lapse is active. The gate is shut, but silenced addresses stay ("Lapses" in DESIGN.md).
+//
+// Transitions:
+//
+//	standby -> owning   becomeOwner  decide returns owning.
+//	owning  -> lapsed   beginLapse   The lease has ended, a new term has begun, a handover is prepared, or decide returns standby.
+//	                                 A stand-in whose addresses kept answering stays owning in a new term (continues).
+//	lapsed  -> owning   resume       decide returns owning while mayResume holds.
+//	lapsed  -> standby  endLapse     mayResume fails, a handover succeeds, or decide returns standby despite a valid lease.
+//
+// One iteration can make several transitions. Only shutdown goes directly from owning to standby, and Run then returns.
+//
+// The loop assumes that a later lease never has a lower term. DESIGN.md has the rules for the order of the steps.
+// These invariants hold after each iteration and each Request:
+//   - No lapse is active while state is owning.
+//   - The gate is open only in the state owning, and only for periods.term. The converse is false, because Sink.Revoke shuts the gate too.
+//   - An iteration ends in the state owning only if the lease that it has read was valid.
+//
+// A handover leaves some work to the next iteration. These invariants therefore hold only after an iteration that has tried no handover:
+//   - The Keeper's last vip.Wanted has Own set if and only if the state is owning or lapsed.
+//   - The state is lapsed only with Config.Silent, and only before lapse.until.
+//   - View.Owning and the last Report.Owning agree with state, unless the iteration has yielded after a takeover.
 type Owner struct {
 	cfg      Config
 	requests chan *Request

@@ -171,7 +171,7 @@ func TestLeftoverAddressKeepsTheGateShut(t *testing.T) {
 		{Address: listed, State: vip.StatePresent, Present: true},
 		{Address: vip.Address{Prefix: netip.MustParsePrefix("192.0.2.9/24")}, State: vip.StateRemoving, Present: true},
 	}
-	g.o.step(context.Background())
+	checkedStep(t, g.o)
 	if _, open := gate.Term(); open || keeper.wanted.Own {
 		t.Error("the gate is open, and an address is here that is not the group's")
 	}
@@ -179,20 +179,20 @@ func TestLeftoverAddressKeepsTheGateShut(t *testing.T) {
 		t.Errorf("acts on version %d with %v", v.Version, keeper.wanted.Addresses)
 	}
 	keeper.kept = keeper.kept[:1]
-	g.o.step(context.Background())
+	checkedStep(t, g.o)
 	if _, open := gate.Term(); !open || !keeper.wanted.Own {
 		t.Error("the gate is shut without a reason")
 	}
 	// What is given away while it owns is deleted, and the rest is answered for.
 	stray := vip.AddressStatus{Address: vip.Address{Prefix: netip.MustParsePrefix("192.0.2.8/24")}, State: vip.StateRemoving, Present: true}
 	keeper.kept = append(keeper.kept, stray)
-	g.o.step(context.Background())
+	checkedStep(t, g.o)
 	if _, open := gate.Term(); !open {
 		t.Error("the gate is shut while the address is deleted")
 	}
 	// Another node has owned since, and this one has not noticed.
 	g.term = 9
-	g.o.step(context.Background())
+	checkedStep(t, g.o)
 	if _, open := gate.Term(); open {
 		t.Error("the gate is open in a later term, and the address is still here")
 	}
@@ -217,7 +217,7 @@ func TestReportBeforeTheLeadersFirstIterationCounts(t *testing.T) {
 		}}
 		g.other = func(n *policy.Node) { n.Priority, n.ReportAge = 200, age }
 		g.o = ownerOf(g)
-		g.o.step(t.Context())
+		checkedStep(t, g.o)
 		if slices.Contains(g.did, "prepare") != want {
 			t.Errorf("elected 10ms ago, with a better node's report of %v ago: did %q", age, g.did)
 		}
@@ -242,7 +242,7 @@ func TestNewLeaderDoesNotActOnAStaleAddressList(t *testing.T) {
 			return Resolved{}
 		},
 	})
-	g.o.step(t.Context())
+	checkedStep(t, g.o)
 	if _, open := gate.Term(); !open || read != 5 {
 		t.Errorf("owns (%v) by the list of version %d; that of version 5 was there when it was elected", open, read)
 	}

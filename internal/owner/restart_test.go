@@ -45,7 +45,7 @@ func (g *restartedGroup) Prepare(ctx context.Context, to string) error {
 func (g *restartedGroup) handsBack(t *testing.T) bool {
 	t.Helper()
 	for g.now <= g.since+time.Second {
-		g.now += g.o.step(t.Context())
+		g.now += checkedStep(t, g.o)
 		if g.o.state == owning || slices.Contains(g.did, "prepare") {
 			return g.o.state != owning
 		}

@@ -50,6 +50,16 @@ func (t Slots) release() {
 }
 
 // A handoverSlot is one owner's use of the node's Slots.
+//
+// A handoverSlot is idle, waiting (waitingSince is set) or holding (held is set):
+//
+//	idle    -> holding  A handover is due, and a slot is free (ready). shutdown waits for a slot itself.
+//	idle    -> waiting  A handover is due, and no slot is free.
+//	waiting -> holding  A slot has become free. Run or ready takes it, and the iteration clears waitingSince.
+//	waiting -> idle     The handover is no longer due, or starts without a slot after slotWait.
+//	holding -> idle     The iteration has ended, the loop yields, or the handover at shutdown has ended (release).
+//
+// Invariant: an owner holds at most one slot, and holds none while Run waits for an event.
 type handoverSlot struct {
 	slots        Slots
 	waitingSince time.Duration // 0 if the owner is not waiting

@@ -11,6 +11,11 @@ import (
 
 // standIn is the loop's state for a lease from the LAN tie-breaker of a pair. Such a lease needs no
 // leadership, and can outlast a term.
+//
+// A stand-in cannot commit a history entry. writeTakeover therefore stores the entry in unrecorded, and recordStandIn commits it
+// once this node leads and owns. becomeOwner discards the entry if a new period begins first.
+//
+// Invariant: unrecorded is nil unless took is set.
 type standIn struct {
 	active bool // Standing.StandIn of the latest iteration
 	took   bool // this node's own period began under such a lease
