@@ -61,8 +61,10 @@ func TestExitOnlyAnticipatesTheRemovalOfItsMarker(t *testing.T) {
 	} {
 		s := &tracked{marker: marker, setUp: true, askAt: now.Add(askRarely)}
 		for _, do := range append([]step{hears(up, marker)}, c.steps...) {
+			before := *s
 			do(s)
 			s.judge(now)
+			checkInvariants(t, before, *s)
 		}
 		if down := s.shown.State == api.ServiceDown; down != c.down || s.returnsSoon(now) != c.awaited || s.askAt.Sub(now) != askSoon {
 			t.Errorf("%s: %s, awaited %v, next question in %v", name, s.shown.State, s.returnsSoon(now), s.askAt.Sub(now))

@@ -48,6 +48,20 @@ func (l look) ticks() (sum uint) {
 func (l look) suspicious() bool { return len(l.queued) > 0 || l.stopped() }
 
 // A stall is the state of the search for a hang. The zero value is a service that works.
+//
+// The field stopped gives the state:
+//
+//	working   stopped is 0.
+//	suspect   stopped is below hungAfter.
+//	hung      stopped has reached hungAfter.
+//
+// step adds the planned pause to stopped if this look and the last are both stopped, no queue has shrunk,
+// and the stopped processes have used no processor time. Any other look returns the state to working.
+//
+// Invariants:
+//   - stopped is 0 unless the last look is stopped.
+//   - blocked has only ports with a queue in the last look.
+//   - hung and full exclude each other.
 type stall struct {
 	last look
 	// blocked is for how long each port's queue has not shrunk, and stopped for how long no process could serve.

@@ -34,6 +34,7 @@ func TestOnlyStoppedProcessesHang(t *testing.T) {
 			if s = s.step(tt.at(i), lookClosely); s.hung() && hung == 0 {
 				hung = time.Duration(i) * lookClosely
 			}
+			checkStall(t, s)
 		}
 		if hung != tt.hung || s.full() != tt.full {
 			t.Errorf("%s: hung after %v, full %t; want %v and %t", name, hung, s.full(), tt.hung, tt.full)

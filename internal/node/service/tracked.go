@@ -40,6 +40,30 @@ func (a answer) refutes(marker time.Time) bool {
 }
 
 // tracked is what is known about one service. Its methods have no effects.
+//
+// judge derives one of three states from the other fields, and writes it to shown. The first row that fits applies:
+//
+//	checking  Track has not returned yet, and systemd has not answered, or calls a service without a marker up.
+//	up        A marker exists, systemd's answer does not refute it, and the service does not hang.
+//	down      Any other case.
+//
+// Any state can follow any other, except that checking cannot return once setUp is true. describe reports
+// api.ServiceNew for a service that is checking, or has been up for less than NewFor.
+//
+// The marker has three states of its own. DESIGN.md gives the reasons.
+//
+//	absent or void  -> present  see finds a marker that is not the void one.
+//	present         -> present  see finds another marker, which is a new start.
+//	present         -> void     All processes that ran under the marker have ended (exit).
+//	void            -> present  systemd was asked after the exit, and calls the service up (overruleExit).
+//	present or void -> absent   see finds no marker.
+//
+// Invariants after judge:
+//   - At most one of marker and void is set.
+//   - stall, seenAt and listened describe the present marker. They are zero while marker is zero.
+//   - shown.State is api.ServiceUp or api.ServiceDown. shown.Presumed implies shown.Checking, which implies api.ServiceUp.
+//   - shown.Error, shown.Unbound and shown.Starting are zero unless the service is down.
+//   - While the service stays down, a known shown.Cause is never cleared, and never replaced by api.ServiceStarting.
 type tracked struct {
 	// marker is when the marker was made, or zero if there is none.
 	marker time.Time

@@ -66,6 +66,15 @@ type Config struct {
 }
 
 // A Tracker knows the state of this node's tracked services.
+//
+// The first use of a name creates its entry in all (getLocked). Run then asks systemd and sets up the tracking (verifyDue).
+// Run deletes the entry when neither the file nor the cluster names the service (dropOthers). The type tracked lists the states of an entry.
+//
+// Invariants:
+//   - An entry changes only under mu, and only in update, which ends with judge. notePoll is the exception: it writes only seenAt and listened.
+//   - Marker is the only method of the Manager that is called under mu, so a slow systemd blocks no reader.
+//   - Only ask postpones askAt. It does so before the question, so a change during the question causes another one.
+//   - A service has at most one exit watch that is not cancelled.
 type Tracker struct {
 	Config
 	woken             wait.Token

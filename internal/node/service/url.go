@@ -28,6 +28,18 @@ const (
 )
 
 // A urlState is the state of one of the cluster's URLs on this node.
+//
+// A URL is checking, up or down. An up or down URL can also be doubted. step makes these transitions:
+//
+//	checking   -> up or down   The first result decides.
+//	up or down -> doubted      A result contradicts the state.
+//	doubted    -> same state   A result agrees with the state.
+//	doubted    -> other state  Another result contradicts the state. A failure on an owner, or a success on a standby,
+//	                           counts only once the doubt has lasted for reluctance.
+//
+// Invariants:
+//   - Checking implies api.ServiceUp and no doubt. Only a change of the URL leads back to checking (stateOf).
+//   - State is api.ServiceUp or api.ServiceDown. A URL that is down has a Detail, and the Cause api.ServiceFailed.
 type urlState struct {
 	api.Service
 	// doubted is when the first of the latest requests began that all contradict the state, or zero.
