@@ -16,6 +16,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+        with: {fetch-depth: 0} # .ci/release compares the results of the long suites with their commits
       - uses: actions/setup-go@v6
         with:
           go-version: ${{ needs.ci.outputs.go-version }}
