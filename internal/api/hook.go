@@ -30,7 +30,8 @@ type Hook struct {
 // Failed reports whether the last run that has ended was a failure. A retry changes that only by its success.
 func (h Hook) Failed() bool {
 	succeeded := h.Exited && h.Status == 0
-	return h.Retry || !h.Running && !succeeded && !h.Outdated
+	endedBadly := !h.Running && !succeeded && !h.Outdated
+	return h.Retry || endedBadly
 }
 
 // A MasterHook is an instance or sync group of an owner whose commands for MASTER have not succeeded.

@@ -49,7 +49,9 @@ func recoverFromBackup(cmd *cobra.Command, g *globals, n *nodeFlags, file string
 	}
 	defer data.Close()
 	old, err := data.Identity()
-	if err != nil && !errors.Is(err, store.ErrEmptyDataDir) {
+	if errors.Is(err, store.ErrDamaged) {
+		return api.WithHint(err, "move the data directory away, and repeat the command")
+	} else if err != nil && !errors.Is(err, store.ErrEmptyDataDir) {
 		return err
 	}
 	if n.name == "" {

@@ -85,7 +85,7 @@ func machine() config.Options {
 			}[path]), nil
 		},
 		InterfaceExists: func(name string) bool { return name == "lo" || name == "eth0" || name == "eth1" },
-		LookupUser:      ids(map[string]uint32{"root": 0, "0": 0, "nobody": 65534, "haproxy": 99}),
+		LookupUser:      ids(map[string]uint32{"root": 0, "0": 0, "nobody": 65534, "haproxy": 99, "redis": 98}),
 		LookupGroup:     ids(map[string]uint32{"root": 0, "haproxy": 99}),
 	}
 }

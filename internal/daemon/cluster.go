@@ -74,9 +74,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 	}
 	d.node = d.member.Node
 	d.tiebreak.Attach(d.node)
-	if err := d.file.Join(d.node); err != nil {
-		return err
-	}
+	d.file.Join(d.node)
 	if err := d.restage(); err != nil {
 		return err
 	}

@@ -54,11 +54,15 @@ func Start(ctx context.Context, s configfile.Settings, env Env, now <-chan os.Si
 
 // damageHint adds the remedy to the error of a damaged data directory.
 func damageHint(err error) error {
-	if !errors.Is(err, store.ErrLogLost) && !errors.Is(err, store.ErrDamaged) {
-		return err
+	const replace = `move the data directory away, and paste here the line that "raftvip token create --replace" prints on a member ` +
+		`(with peers and secret_file, just start the daemon); without a running member, keep the directory, and see docs/recovery.md#a-damaged-data-directory`
+	switch {
+	case errors.Is(err, store.ErrLogLost):
+		return api.WithHint(err, "this node must not vote under its old identity: "+replace)
+	case errors.Is(err, store.ErrDamaged):
+		return api.WithHint(err, `if that file is "secret", copy it from another node; otherwise `+replace)
 	}
-	return api.WithHint(err, `this node must not vote under its old identity: move the data directory away, and paste here the line that `+
-		`"raftvip token create --replace" prints on a member (with peers and secret_file, just start the daemon); without another member, see docs/recovery.md`)
+	return err
 }
 
 // errOtherSecret means that the secret file and the data directory belong to different clusters.

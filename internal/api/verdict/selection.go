@@ -32,8 +32,9 @@ func selectors(j *judge) {
 // selectorsIn returns a node's checks with selects_owner for the addresses of a group that the cluster serves.
 func (j *judge) selectorsIn(g api.Group, node string) (terms []check.Term) {
 	for _, in := range j.member(node).Checks {
+		clusterServes := g.NeedsOwner() && includes(g, in.Name) && j.otherMaster(in.Name) == ""
 		for _, t := range in.Terms {
-			if t.SelectsOwner && g.NeedsOwner() && includes(g, in.Name) && j.otherMaster(in.Name) == "" {
+			if t.SelectsOwner && clusterServes {
 				terms = append(terms, t)
 			}
 		}

@@ -22,7 +22,7 @@ const (
 	// stated means that the text of the problem says who serves, or who does not.
 	stated
 	unserved
-	// partial means that one of several services is down.
+	// partial means that one of several services is down. The others may or may not work without it.
 	partial
 	// contested means that another machine may get the clients.
 	contested
@@ -132,7 +132,7 @@ func (j *judge) leadOf(p api.Problem) string {
 	case unseen:
 		return unknownServer + ": "
 	case partial:
-		return holders + "not all clients are served: "
+		return holders + "some or all clients are not served: "
 	case contested:
 		return holders + "clients may reach the wrong machine: "
 	case doubtful:

@@ -50,13 +50,13 @@ func TestFirstLineSaysWhoServes(t *testing.T) {
 	onWitness := func(s status) { s.Node.Name, s.Groups[0].Nodes[0].VRRPBackupOf = "w", []string{"web"} }
 	const doubt = "degraded: lb1 has 192.0.2.10, but clients may be unserved: "
 	for want, changes := range map[string][]func(status){
-		"healthy: lb1 serves 192.0.2.10":                                                                       nil,
-		"degraded: lb1 serves 192.0.2.10; lb2 is away":                                                         {away(api.AwayPeer{Name: "lb2"})},
-		"degraded: lb1 serves 192.0.2.10; service haproxy is down on lb2":                                      {serviceDown(1)},
-		"degraded: a VRRP router serves 192.0.2.10; service haproxy is down on lb1":                            {onWitness, serviceDown(0)},
-		"outage: lb1 has 192.0.2.10, but not all clients are served: service haproxy is down on the owner lb1": {serviceDown(0), secondService},
-		"unknown: lb1 serves 192.0.2.10; WHY":                                                                  {onlyVRRP},
-		"degraded: lb1 has 192.0.2.10; lb2 is away":                                                            {away(api.AwayPeer{Name: "lb1", Runs: true, Serves: []string{"default"}})},
+		"healthy: lb1 serves 192.0.2.10":                                                                               nil,
+		"degraded: lb1 serves 192.0.2.10; lb2 is away":                                                                 {away(api.AwayPeer{Name: "lb2"})},
+		"degraded: lb1 serves 192.0.2.10; service haproxy is down on lb2":                                              {serviceDown(1)},
+		"degraded: a VRRP router serves 192.0.2.10; service haproxy is down on lb1":                                    {onWitness, serviceDown(0)},
+		"outage: lb1 has 192.0.2.10, but some or all clients are not served: service haproxy is down on the owner lb1": {serviceDown(0), secondService},
+		"unknown: lb1 serves 192.0.2.10; WHY":                                                                          {onlyVRRP},
+		"degraded: lb1 has 192.0.2.10; lb2 is away":                                                                    {away(api.AwayPeer{Name: "lb1", Runs: true, Serves: []string{"default"}})},
 		doubt + "lb2 is away":                                                                          {away(api.AwayPeer{Name: "lb2", Unconfirmed: true})},
 		doubt + "script chk fails on the owner lb1":                                                    {fullDisk, checkFails(0)},
 		doubt + "script chk fails on the owner lb1; lb2 serves 192.0.2.20":                             {secondGroup, checkFails(0)},

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/node/configfile"
 	units "github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -166,7 +168,9 @@ func (m *Migration) offerTracking(ctx context.Context, st api.Status) {
 		state, err := m.property(ctx, name+".service", "ActiveState")
 		return err == nil && state == "active" // the migration has succeeded in any case
 	}
-	for _, o := range units.Offers(m.file, tracked, runs) {
+	// m.file speaks VRRP, which would rule out draining.
+	finished, _ := config.LoadBytes(configfile.MigratedPath, m.conf(), config.System(config.Options{Stage: config.StageDone, KeepsName: m.old.Alias}))
+	for _, o := range units.Offers(cmp.Or(finished, m.file), tracked, runs) {
 		fmt.Fprintf(m.Out, "note: %s; if you want that, run: %s\n", o.Gain, o.Command)
 	}
 }

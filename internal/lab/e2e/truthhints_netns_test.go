@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api/hint"
-	"github.com/raftvip/raftvip/internal/monitor/statuspage"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
@@ -68,8 +67,11 @@ func (s *site) commandsSetApart() (all []paste) {
 	return all
 }
 
+// A pageEvent is the part of statuspage.Snapshot that has the hints.
+type pageEvent struct{ Lines []struct{ Hint hint.Box } }
+
 // readPage returns the first event that a node sends to its status page.
-func readPage(ctx context.Context, m *netlab.Machine) (page statuspage.Snapshot, err error) {
+func readPage(ctx context.Context, m *netlab.Machine) (page pageEvent, err error) {
 	ctx, cancel := context.WithTimeout(ctx, statusLag)
 	defer cancel()
 	client := http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {

@@ -12,9 +12,7 @@ import (
 func TestDriftIsComparedOutsideTheOwnerLoop(t *testing.T) {
 	f := Open(Settings{ConfigPath: writeFile(t, "vrrp_instance A {\nvirtual_router_id 1\n}\n")}, slog.New(slog.DiscardHandler))
 	f.Keep(&memory{}, true)
-	if err := f.Join(&leader{state: &state.State{ClusterID: "c"}}); err != nil {
-		t.Fatal(err)
-	}
+	f.Join(&leader{state: &state.State{ClusterID: "c"}})
 	changed := make(wait.Token, 9)
 	f.Changed.Subscribe(changed)
 	if lines := f.LastDrift(); lines != nil {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/placement"
@@ -203,14 +202,12 @@ func (f *File) readAt(stage config.Stage) (r Reading, err error) {
 
 // Join sets the cluster that the file is compared with. Call it before any concurrent use of the
 // File.
-func (f *File) Join(c Cluster) (err error) {
-	f.cluster = c
-	f.base, err = f.store.Base()
-	if errors.Is(err, store.ErrDamaged) { // the node then compares its file as it did after its join
+func (f *File) Join(c Cluster) {
+	base, err := f.store.Base()
+	if err != nil { // the node then compares its file as it did after its join
 		f.log.Warn("ignoring a damaged file of the data directory", "error", err)
-		return nil
 	}
-	return err
+	f.cluster, f.base = c, base
 }
 
 // Config is the configuration that is in force.

@@ -57,9 +57,7 @@ func (m *memory) LastConfig(into any) error {
 func TestFileLockIsNotHeldDuringCallbacks(t *testing.T) {
 	f := Open(Settings{ConfigPath: writeFile(t, "vrrp_instance A {\nvirtual_router_id 1\n}\n")}, slog.New(slog.DiscardHandler))
 	f.Keep(&memory{}, true)
-	if err := f.Join(curious{t, f}); err != nil {
-		t.Fatal(err)
-	}
+	f.Join(curious{t, f})
 	if st := f.Status(); len(st.Drift) == 0 {
 		t.Errorf("no drift from a cluster without the instance: %+v", st)
 	}

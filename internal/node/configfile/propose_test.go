@@ -61,9 +61,7 @@ func TestFileAppliesAtomicallyWithTheClusterChange(t *testing.T) {
 			f.Keep(&memory{}, true)
 			l := tt.leader
 			l.state, l.f = &state.State{ClusterID: "c"}, f
-			if err := f.Join(&l); err != nil {
-				t.Fatal(err)
-			}
+			f.Join(&l)
 			first, err := f.Read()
 			if err != nil {
 				t.Fatal(err)

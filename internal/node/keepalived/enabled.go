@@ -57,9 +57,12 @@ func (u unit) startsAtBoot() bool {
 	return len(u.wantedBy) > 0
 }
 
+// enablesItself is false for a unit that starts only as the dependency of another.
+func (u unit) enablesItself() bool { return u.fileState == "enabled" || u.fileState == "generated" }
+
 // howToDisable returns the step that ends startsAtBoot.
 func (u unit) howToDisable() string {
-	if isOwnSetting := u.fileState == "enabled" || u.fileState == "generated"; isOwnSetting {
+	if u.enablesItself() {
 		return "run: systemctl disable " + u.name
 	}
 	return fmt.Sprintf("remove %s from the dependencies of %s", u.name, strings.Join(u.wantedBy, " and "))
@@ -157,6 +160,9 @@ func (s Services) judge(u unit, argv []string, addresses []netip.Addr) (Warning,
 	file := config.LoadOutline(filepath.Join(s.Root, p.File), config.Options{ConfigID: p.ConfigID})
 	managed, found := firstShared(file, addresses)
 	text := fmt.Sprintf("%s is stopped but enabled, so after the next boot it manages %s (%s) beside raftvip", u.name, managed, p.File)
+	if !u.enablesItself() {
+		text = fmt.Sprintf("%s is stopped, but %s may start it at the next boot; it then manages %s (%s) beside raftvip", u.name, strings.Join(u.wantedBy, " or "), managed, p.File)
+	}
 	return Warning{text, remedy(u, p, file, addresses)}, found
 }
 

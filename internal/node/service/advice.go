@@ -98,7 +98,8 @@ var (
 func HookControls(file *config.Config, name string) bool {
 	return slices.ContainsFunc(hooksIn(file), func(h *config.Hook) bool {
 		text, known := textOfHook(h)
-		return !known || strings.Contains(text, name) && controlVerb.MatchString(text)
+		mentionsControl := strings.Contains(text, name) && controlVerb.MatchString(text)
+		return !known || mentionsControl
 	})
 }
 

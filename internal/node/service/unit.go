@@ -73,7 +73,7 @@ func (u Unit) failed() bool {
 	switch u.Result {
 	case "", "success", "exec-condition": // ExecCondition has only skipped the start
 		return false
-	case "timeout": // after a complete start, only a stop can time out
+	case "timeout": // after a complete start, it is the stop that has timed out, or rarely RuntimeMaxSec
 		return !u.WasActive
 	}
 	return true

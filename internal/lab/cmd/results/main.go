@@ -1,9 +1,9 @@
 // Command results keeps the table of the long suites in docs/dev/testing.md. Run it in the repository's root.
 //
-//	results record SUITE passed|failed SECONDS   enter a run of HEAD
-//	results mark                                 mark the results whose code has changed
-//	results check                                fail if a mark is missing or wrong
-//	results release                              fail unless every suite has passed on today's code
+//	results record SUITE COMMIT passed|failed SECONDS   enter a run
+//	results mark                                        mark the results whose code has changed
+//	results check                                       fail if a mark is missing or wrong
+//	results release                                     fail unless every suite has passed on today's code
 package main
 
 import (
@@ -17,7 +17,7 @@ import (
 
 const page = "docs/dev/testing.md"
 
-var errUsage = errors.New("usage: results record SUITE passed|failed SECONDS | mark | check | release")
+var errUsage = errors.New("usage: results record SUITE COMMIT passed|failed SECONDS | mark | check | release")
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {
@@ -35,7 +35,8 @@ func run(args []string) error {
 	if err != nil {
 		return fmt.Errorf("%s:%w", page, err)
 	}
-	if err := t.mark(newRepository(".").changedSince); err != nil {
+	changedSince := newRepository(".").changedSince
+	if err := t.mark(changedSince); err != nil {
 		return err
 	}
 	switch {
@@ -47,24 +48,20 @@ func run(args []string) error {
 		}
 		return nil
 	case slices.Equal(args, []string{"mark"}):
-	case len(args) == 4 && args[0] == "record":
-		if err := record(t, args[1], outcome(args[2]), args[3]); err != nil {
+	case len(args) == 5 && args[0] == "record":
+		took, err := strconv.Atoi(args[4])
+		o := outcome(args[3])
+		if isResult := o == passed || o == failed; err != nil || !isResult {
+			return errUsage
+		}
+		if err := t.record(args[1], o, time.Duration(took)*time.Second, args[2]); err != nil {
+			return err
+		}
+		if err := t.mark(changedSince); err != nil { // the code may have changed during the run
 			return err
 		}
 	default:
 		return errUsage
 	}
 	return os.WriteFile(page, []byte(t.String()), 0o644)
-}
-
-func record(t table, suite string, o outcome, seconds string) error {
-	took, err := strconv.Atoi(seconds)
-	if err != nil || o != passed && o != failed {
-		return errUsage
-	}
-	commit, err := newRepository(".").head()
-	if err != nil {
-		return err
-	}
-	return t.record(suite, o, time.Duration(took)*time.Second, commit)
 }

@@ -54,24 +54,19 @@ func (r repository) ask(argv ...string) ([]string, error) {
 	return r.answers[key], nil
 }
 
-func (r repository) head() (string, error) {
-	lines, err := r.ask("git", "rev-parse", "--short=8", "HEAD")
-	return strings.Join(lines, ""), err
-}
-
-// sources lists the files from which some packages are built, by their paths in the module.
-func (r repository) sources(packages string) ([]string, error) {
-	const format = `{{if and .Module .Module.Main}}{{$dir := slice .ImportPath (len .Module.Path)}}` +
-		`{{range .GoFiles}}.{{$dir}}/{{.}}{{"\n"}}{{end}}{{range .EmbedFiles}}.{{$dir}}/{{.}}{{"\n"}}{{end}}{{end}}`
+// sources lists the directories of the module's packages that some packages are built from, and the files that they embed.
+func (r repository) sources(packages string) (paths []string, err error) {
+	const format = `{{if and .Module .Module.Main}}{{$dir := slice .ImportPath (len .Module.Path)}}.{{$dir}}{{"\n"}}` +
+		`{{range .EmbedFiles}}.{{$dir}}/{{.}}{{"\n"}}{{end}}{{end}}`
 	if packages == "" {
 		return nil, nil
 	}
 	listed, err := r.ask("go", "list", "-deps", "-f", format, packages)
-	files := []string{"go.mod"}
-	for _, file := range listed {
-		files = append(files, path.Clean(file))
+	paths = []string{"go.mod", "Makefile"}
+	for _, one := range listed {
+		paths = append(paths, path.Clean(one))
 	}
-	return files, err
+	return paths, err
 }
 
 // changedSince compares the working tree with a commit.
@@ -84,10 +79,12 @@ func (r repository) changedSince(suite, commit string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	changed, err := r.ask("git", "diff", "--name-only", commit, "--")
+	changed, err := r.ask("git", "diff", "--name-only", "--no-renames", commit, "--")
 	return slices.ContainsFunc(changed, func(file string) bool {
-		inDirectory := s.directory != "" && strings.HasPrefix(file, s.directory+"/") && !isTestOrDoc(file)
-		return (inDirectory || slices.Contains(sources, file)) && !slices.Contains(changedByRelease, file)
+		inDirectory := s.directory != "" && strings.HasPrefix(file, s.directory+"/")
+		inPackage := path.Ext(file) == ".go" && slices.Contains(sources, path.Dir(file))
+		isCode := slices.Contains(sources, file) || (inDirectory || inPackage) && !isTestOrDoc(file)
+		return isCode && !slices.Contains(changedByRelease, file)
 	}), err
 }
 

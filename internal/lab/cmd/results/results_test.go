@@ -65,6 +65,7 @@ func TestOnlyTheCodeOfASuiteOutdatesIt(t *testing.T) {
 		"cmd/raftvip/main.go":                 "package main\n\nimport (\n_ \"m/cluster/group\"\n_ \"m/internal/sys/buildinfo\"\n)\n",
 		"cluster/group/group.go":              "package group\n",
 		"cluster/group/group_test.go":         "package group\n",
+		"cluster/group/more.go":               "package group\n",
 		"internal/sys/buildinfo/buildinfo.go": "package buildinfo\n",
 		"internal/lab/model/lease.pml":        "",
 		"deploy/raftvip.service":              "",
@@ -93,6 +94,10 @@ func TestOnlyTheCodeOfASuiteOutdatesIt(t *testing.T) {
 			t.Errorf("a change of %s outdates %q, want %q", file, got, want)
 		}
 		write(file, files[file])
+	}
+	testutil.Must(t, os.Remove(filepath.Join(dir, "cluster/group/more.go")))
+	if changed, err := newRepository(dir).changedSince("sim", "HEAD"); !changed || err != nil {
+		t.Errorf("a deleted file: got %v, %v; want a change", changed, err)
 	}
 }
 
