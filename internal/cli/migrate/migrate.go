@@ -300,13 +300,17 @@ func (m *Migration) second(ctx context.Context) error {
 	if err != nil {
 		return api.WithHint(err, goOn)
 	}
-	complete, err := m.enter(ctx, swaps)
+	err = m.enter(ctx, swaps)
+	hasEntered, complete := err == nil, false
+	if hasEntered {
+		complete, err = m.serve(ctx, !m.KeepVRRP)
+	}
 	hasStoppedOnlyServer := swaps && slices.ContainsFunc(staying, m.barred)
 	switch {
 	case err != nil && hasStoppedOnlyServer && m.failsToServe(ctx):
 		m.step("going back to %s, because no other machine can serve its addresses", m.old.Unit)
 		return errors.Join(err, m.goBack(context.WithoutCancel(ctx), false))
-	case err != nil && swaps && m.failsToJoin(ctx):
+	case !hasEntered && swaps && m.failsToJoin(ctx):
 		m.step("going back to %s, because this node has not entered the cluster, and could not take over", m.old.Unit)
 		err = api.WithHint(err, fmt.Sprintf(`fix that; then run "raftvip node remove NODE" for this machine on %s, and "raftvip migrate" there for a new line`, hostOf(m.Peer)))
 		return errors.Join(m.restore(context.WithoutCancel(ctx)), err)
@@ -414,8 +418,8 @@ func (m *Migration) servedElsewhere(ctx context.Context) (bool, error) {
 	return err == nil, err
 }
 
-// enter starts raftvip as a further node, and returns when the cluster serves every address.
-func (m *Migration) enter(ctx context.Context, swaps bool) (complete bool, err error) {
+// enter starts raftvip as a further node, and returns when it is a full member.
+func (m *Migration) enter(ctx context.Context, swaps bool) error {
 	if swaps {
 		err := m.swap(ctx)
 		leavesNoDaemon := err != nil && ctx.Err() != nil && m.retired()
@@ -423,13 +427,10 @@ func (m *Migration) enter(ctx context.Context, swaps bool) (complete bool, err e
 			err = m.swap(context.WithoutCancel(ctx))
 		}
 		if err != nil {
-			return false, err
+			return err
 		}
 	}
-	if err := m.awaitVote(ctx); err != nil {
-		return false, err
-	}
-	return m.serve(ctx, !m.KeepVRRP)
+	return m.awaitVote(ctx)
 }
 
 func (m *Migration) awaitVote(ctx context.Context) error {

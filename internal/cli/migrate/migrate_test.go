@@ -312,3 +312,26 @@ func TestCompleteMigrationOffersToTrackTheCheckedService(t *testing.T) {
 		wantText(t, h.out.String(), "downloads finish; if you want that, run: raftvip service track haproxy")
 	})
 }
+
+func TestUndoSkipsTheHandOverOnlyOnANodeThatStillJoins(t *testing.T) {
+	joins := func(st *api.Status) {
+		st.Phase, st.Cluster.ID, st.Config.Migrating, st.Nodes = "looking for the cluster", "c", true, nil
+	}
+	for name, tt := range map[string]struct {
+		change   func(*api.Status)
+		goesBack bool
+	}{
+		"it still joins":            {func(*api.Status) {}, true},
+		"it waits to start":         {func(st *api.Status) { *st = api.Status{Phase: "the data directory belongs to no cluster yet"} }, false},
+		"it was removed":            {func(st *api.Status) { st.Removal = "removed" }, false},
+		"the migration is complete": {func(st *api.Status) { st.Config.Migrating = false }, false},
+	} {
+		onBackup(t, name, instance, func(t *testing.T, h *fakeHost) {
+			testutil.Must(t, h.run(Options{}))
+			h.spoil = func(st *api.Status) { joins(st); tt.change(st) }
+			if err := h.undo(Options{}); (err == nil) != tt.goesBack {
+				t.Errorf("the undo gives %v", err)
+			}
+		})
+	}
+}

@@ -56,7 +56,7 @@ func (m *Migration) withdraw(ctx context.Context) error {
 			fmt.Fprintln(m.Out, "raftvip does not run here. If another machine still lists this one as a member, run raftvip node remove there.")
 			return nil
 		}
-		if neverVoted := st.Phase != "" && self(st).Role != "voter"; neverVoted {
+		if stillJoins(st) {
 			fmt.Fprintln(m.Out, "This node has never entered the cluster. Run raftvip node remove for it on the other machine.")
 			return nil
 		}
@@ -93,6 +93,13 @@ func (m *Migration) withdraw(ctx context.Context) error {
 	}
 	fmt.Fprintf(m.Out, "%s still runs raftvip, and speaks VRRP. Run raftvip migrate --undo there next.\n", others(st)[0].Name)
 	return nil
+}
+
+// stillJoins reports whether a daemon runs, and has not entered the cluster that it is migrating to. That cluster still speaks VRRP.
+// A daemon that waits to start, or has been removed, knows nothing of its cluster.
+func stillJoins(st api.Status) bool {
+	looksForCluster := st.Phase != "" && st.Cluster.ID != "" && st.Removal == ""
+	return looksForCluster && st.Config.Migrating && self(st).Role != "voter"
 }
 
 // turnVRRPOn makes the cluster speak VRRP. The addresses stay where they are.

@@ -85,7 +85,7 @@ func newHybridSite(t *testing.T, lines string) (f *fleet, lb1, lb2 *netlab.Machi
 func TestHybridGuide(t *testing.T) {
 	f, lb1, lb2 := newHybridSite(t, "")
 	f.hybridGuide(hybridBalancer).rest()
-	g := f.guide(hybridPage).from("## Test a failover")
+	g := f.guide("docs/hybrid.md").from("## Test a failover")
 	f.awaitPageFrom(lb1)
 	f.prints(lb1, "raftvip status", "healthy: lb1 serves")
 	f.run(lb1, "systemctl stop haproxy && sleep 0.5 && systemctl start haproxy")
