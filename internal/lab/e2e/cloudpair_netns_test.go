@@ -180,7 +180,8 @@ func TestInitAndJoinTestTheCloudFirst(t *testing.T) {
 func TestPlainPairInAnUnknownCloudIsNotHealthy(t *testing.T) {
 	p := newCloudPair(t, CloudOptions{Provider: "aws", VIP: vip4, Bits: 24})
 	must(t, p.Found(bounded(t, time.Minute), "--vip", vip4.String()+"/24")) // although the network answers for the address
-	statusSays(t, p.b, "but clients may be unserved: not verified: the owner", "--cloud PROVIDER")
+	statusSays(t, p.b, "degraded", "but clients may be unserved: not verified: the owner")
+	statusSays(t, p.b, "degraded", "--cloud PROVIDER")
 	run(t, p.b, "set", "--cloud", "aws")
 	statusSays(t, p.b, "healthy", "tiebreak cloud")
 	p.reaches(t, p.Node(status(t, p.b).Groups[0].Owner).Host)

@@ -31,7 +31,7 @@ func TestDeadServiceIsDegraded(t *testing.T) {
 	for _, n := range c.Nodes {
 		get[string](t)(n.WriteFile("down", ""))
 	}
-	const line = "degraded: lb1 has 10.99.0.100, but clients may be unserved: script chk_haproxy fails on the owner lb1\n"
+	const line = "degraded: lb1 has 10.99.0.100 and 192.0.2.10, but clients may be unserved: script chk_haproxy fails on the owner lb1\n"
 	begins(t, standby, 1, "RAFTVIP WARNING - "+line, "status", "--check")
 	begins(t, standby, 0, line, "status")
 	if r := begins(t, standby, 0, line, "doctor"); !strings.Contains(r.Stdout, "warn    health") {

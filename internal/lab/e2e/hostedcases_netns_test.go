@@ -102,7 +102,7 @@ func TestHostedCaseOfBGP(t *testing.T) {
 	s.says(s.lb2, joinCommand.FindString(s.run(s.lb1, "raftvip init --now"))+" --now", "The pair fails over as keepalived does")
 	s.awaitHealthyPair()
 	heal := s.split()
-	s.prints(s.lb2, "raftvip status", "stands in")
+	s.prints(s.lb2, "raftvip status", "lb2 owns 203.0.113.10; lb1 has not responded")
 	heal()
 	s.awaitHealthyPair()
 	s.survivesPowerLoss(s.lb1, s.lb2)

@@ -86,7 +86,7 @@ func TestOneCommandSetsUpAnSSHRegister(t *testing.T) {
 	// A replaced node has no key. The hint of status is all that it needs.
 	must(t, p.b.Kill())
 	p.joinNew(p.b, p.a, "--replace")
-	warnings := strings.Join(p.warns(p.a, p.b.Name+" could not go on").Warnings, "\n")
+	warnings := strings.Join(p.warns(p.a, p.b.Name+" cannot serve").Warnings, "\n")
 	again := regexp.MustCompile(`either node: raftvip tiebreak set (ssh://[^\s;]+)`).FindStringSubmatch(warnings)
 	if again == nil || strings.Contains(warnings, "this node") {
 		t.Fatalf("the warnings are:\n%s", warnings)

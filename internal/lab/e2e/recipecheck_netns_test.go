@@ -39,7 +39,7 @@ func TestRecipeHAProxyWithCheck(t *testing.T) { runRecipe(t, checkedHAProxy()) }
 func (s *site) closeStandbysPort() {
 	s.noticed(s.first, "answers "+s.first.Name)
 	defer s.filter(s.second, "input", dropNewWebClients)()
-	s.noticed(s.first, "degraded: "+s.first.Name+" has 192.0.2.10, but clients may be unserved: port 80")
+	s.noticed(s.first, "degraded: "+s.first.Name+" serves 192.0.2.10; port 80")
 }
 
 func (s *site) loseBackend() {

@@ -143,7 +143,7 @@ func (s *site) awaitReadersAlarm(survivor *netlab.Machine) {
 		return
 	}
 	s.eventually("a write on "+survivor.Name, s.client.(*postgresClient).write)
-	s.prints(survivor, "raftvip status --check | grep -E '^RAFTVIP (CRITICAL|UNKNOWN)'", readersVIP.String())
+	s.prints(survivor, "raftvip status --check | grep -oE '^RAFTVIP (CRITICAL|UNKNOWN)[^;]*'", readersVIP.String())
 	s.t.Logf("%s says: %s", survivor.Name, s.run(survivor, "raftvip status --check || true"))
 }
 
