@@ -110,7 +110,10 @@ func TestDocumentationExamples(t *testing.T) {
 		if strings.HasPrefix(path, "/etc/raftvip/") {
 			return script.FileStat{Mode: 0o700}, nil
 		}
-		if strings.HasPrefix("/etc/raftvip", path) || strings.HasPrefix("/usr/local/bin/redis-admin", path) {
+		if strings.HasPrefix(path, "/usr/local/bin/") {
+			return script.FileStat{Mode: 0o755}, nil
+		}
+		if strings.HasPrefix("/etc/raftvip", path) || strings.HasPrefix("/usr/local/bin", path) {
 			return script.FileStat{Mode: fs.ModeDir | 0o755}, nil
 		}
 		return machine().Lstat(path)
