@@ -188,7 +188,8 @@ var mutations = []mutation{
 	{
 		"sim-pair", "one of two owners yields when the LAN shows the other",
 		"internal/pair/lan/rules.go", "actions{state: serving, yield: c.yields(in)}", "actions{state: serving}",
-		inSimulation + "-pair -seed 2 -faults 60", `P1 violated.*`,
+		// Every third seed starts under lan, and not each of those shows the fault.
+		inSimulation + "-pair -seed 1 -seeds 24 -faults 60", `P1 violated.*`,
 	},
 	{
 		"sim-P8", "a node whose peer is gone needs no gateway",
