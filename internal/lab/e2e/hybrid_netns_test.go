@@ -43,6 +43,14 @@ func TestHybridYieldsToAHigherPriorityKeepalived(t *testing.T) {
 	if text := run(t, o, "status"); !strings.Contains(text, "ready to take over from VRRP master "+k.host.Addr4(netlab.Front).String()) {
 		t.Errorf("status does not say why the address is not here:\n%s", text)
 	}
+	// The leader polls the masters for the history, so keepalived must stay until it has been seen.
+	rival := k.host.Addr4(netlab.Front).String()
+	netlab.MustWait(t, 20*time.Second, "the move to keepalived in the history", func() error {
+		if text := run(t, o, "history"); !strings.Contains(text, "VRRP: "+rival+" is the master of V") {
+			return errors.New(text)
+		}
+		return nil
+	})
 	// The cluster's own moves go on beneath it, and put nothing up.
 	other := c.Others(o)[0]
 	run(t, o, "transfer", other.Name)
@@ -60,7 +68,7 @@ func TestHybridYieldsToAHigherPriorityKeepalived(t *testing.T) {
 	waitRouter(t, other, "V", "master", inState("master"))
 	waitItems(t, other.Host, ours, routed)
 	netlab.MustWait(t, 20*time.Second, "both moves in the history", func() error {
-		text, rival := run(t, o, "history"), k.host.Addr4(netlab.Front).String()
+		text := run(t, o, "history")
 		if strings.Count(text, "VRRP: ") != 2 || !strings.Contains(text, rival+" -> "+other.Name+"  up to ") {
 			return errors.New(text)
 		}
