@@ -126,7 +126,7 @@ func TestOldPairDataDirectoriesOpen(t *testing.T) {
 			members, lan, cells := readReport(t, dir).status.Nodes, network{}, &share{dir: filepath.Join(dir, "register")}
 			lb1 := openPairNode(t, lan, dir, cells, members[0], other)
 			lb2 := openPairNode(t, lan, dir, cells, members[1], pair.Holder)
-			requireSettings(t, version, lb1.Node, lb2.Node)
+			requireSettings(t, version, readReport(t, dir).status.Cluster.FeatureLevel, lb1.Node, lb2.Node)
 			recorded := must(lb2.Backup())(t).Default().State.Pair
 
 			lb2.start()

@@ -175,7 +175,8 @@ func requireFacts(t *testing.T, b *backup.Backup, want []string) {
 }
 
 // requireSettings wants what record.sh gives to "raftvip set" or to --cloud, if the archive is of that kind.
-func requireSettings(t *testing.T, archive string, nodes ...*cluster.Node) {
+// level is the feature level that the archive reports.
+func requireSettings(t *testing.T, archive string, level int, nodes ...*cluster.Node) {
 	t.Helper()
 	want := state.Settings{
 		Prefer: "lb2", Check: "http://127.0.0.1:7356/metrics", Require: "tcp://127.0.0.1:7355", NoKnock: true, DrainProxies: true,
@@ -184,8 +185,8 @@ func requireSettings(t *testing.T, archive string, nodes ...*cluster.Node) {
 	for _, n := range nodes {
 		s := must(n.Backup())(t).Default().State
 		got := s.Settings
-		if strings.HasSuffix(archive, "-page") && (got.StatusPage != "node:7356" || s.FeatureLevel() != 11) {
-			t.Errorf("the status page is %q at feature level %d, want node:7356 at level 11", got.StatusPage, s.FeatureLevel())
+		if strings.HasSuffix(archive, "-page") && (got.StatusPage != "node:7356" || s.FeatureLevel() != level) {
+			t.Errorf("the status page is %q at feature level %d, want node:7356 at level %d", got.StatusPage, s.FeatureLevel(), level)
 		}
 		if strings.HasSuffix(archive, "-cloud") && got.Cloud != "aws" {
 			t.Errorf("the cloud is %q, want aws", got.Cloud)
@@ -303,7 +304,7 @@ func TestOldBackupsRecover(t *testing.T) {
 			}
 			node, start := network{}.open(t, data.Path(), member.Address, nil)
 			requireFacts(t, must(node.Backup())(t), r.content())
-			requireSettings(t, version, node)
+			requireSettings(t, version, r.status.Cluster.FeatureLevel, node)
 			start()
 			requireCommit(t, node)
 		})
