@@ -197,7 +197,7 @@ func OpenNode(o Options) (*Node, error) {
 		return nil, err
 	}
 	if id := keyring.Primary.ClusterID(); id != o.Identity.ClusterID {
-		return nil, fmt.Errorf("the secret belongs to cluster %s, the data directory %s to cluster %s", id, o.DataDir.Path(), o.Identity.ClusterID)
+		return nil, fmt.Errorf("%s/secret is %w: the secret belongs to cluster %s, the data directory to cluster %s", o.DataDir.Path(), store.ErrDamaged, id, o.Identity.ClusterID)
 	}
 	cache, err := o.DataDir.Cache()
 	if err != nil {

@@ -27,7 +27,7 @@ func (n *Node) openGroup(heartbeat state.HeartbeatSetting, version uint64) error
 		return err
 	}
 	n.usedLog = func() int64 { return disk.UsedBy(n.opts.DataDir.GroupDir(state.DefaultGroup)) }
-	logs, err := raft.NewLogCache(512, &store.WatchedStore{LogStore: n.bounded(disk.Log), Disk: n.disk})
+	logs, err := raft.NewLogCache(512, &store.WatchedStore{LogStore: n.bounded(disk.Entries), Disk: n.disk})
 	if err != nil {
 		return fail(fmt.Errorf("open log: %w", err))
 	}

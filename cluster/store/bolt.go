@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/sys/boltcheck"
 )
 
 // This file opens bbolt files. bbolt trusts a file: it panics on a damaged page, and raises SIGBUS for a page beyond the end.
@@ -23,7 +25,7 @@ import (
 const boltLockWithin = 2 * time.Second
 
 // openBolt examines a file, and then lets open have it. A damaged file is left as it is, and unlocked.
-func openBolt[DB any](path string, open func(bbolt.Options) (DB, error)) (db DB, err error) {
+func openBolt[DB any](path string, shape func(*bbolt.Tx) error, open func(bbolt.Options) (DB, error)) (db DB, err error) {
 	var file *os.File
 	options := bbolt.Options{Timeout: boltLockWithin, OpenFile: func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
 		file, err = os.OpenFile(name, flag, mode)
@@ -40,7 +42,8 @@ func openBolt[DB any](path string, open func(bbolt.Options) (DB, error)) (db DB,
 		_ = file.Close()
 		err = fmt.Errorf("open log %s: %w: a page is damaged", path, ErrLogLost)
 	}()
-	if err = examineBolt(path, options); err == nil {
+	if err = examineBolt(path, options, shape); err == nil {
+		noteCommit(path)
 		db, err = open(options)
 	}
 	if err != nil {
@@ -49,30 +52,42 @@ func openBolt[DB any](path string, open func(bbolt.Options) (DB, error)) (db DB,
 	return db, nil
 }
 
-// examineBolt reads every branch and leaf page of a file, so that Raft's goroutines meet no damaged one later.
-func examineBolt(path string, options bbolt.Options) error {
+// examineBolt verifies every page of a file, so that Raft's goroutines meet no damaged one later. Then it passes the
+// file to shape, which knows its buckets.
+func examineBolt(path string, options bbolt.Options, shape func(*bbolt.Tx) error) error {
 	info, err := os.Stat(path)
 	if isNew := errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0; isNew {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	options.ReadOnly = true // bbolt then reads only the two meta pages
+	options.ReadOnly = true // bbolt then reads only the two meta pages, and takes the lock
 	db, err := bbolt.Open(path, 0, &options)
 	if err != nil {
 		return err
 	}
 	defer db.Close()
-	return db.View(func(tx *bbolt.Tx) error {
-		if info.Size() < tx.Size() {
-			return fmt.Errorf("the file is cut short: it has %d of %d bytes", info.Size(), tx.Size())
-		}
-		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error { return walk(b) })
-	})
+	if err := examinePages(path); err != nil {
+		return err
+	}
+	return db.View(shape)
 }
 
-func walk(b *bbolt.Bucket) error {
-	return b.ForEachBucket(func(name []byte) error { return walk(b.Bucket(name)) })
+func examinePages(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	meta, err := boltcheck.ReadMeta(f)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(lostCommit(path, meta), boltcheck.Check(f, info.Size(), meta))
 }
 
 // openError classifies an error from opening a bbolt file.

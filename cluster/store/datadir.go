@@ -135,7 +135,7 @@ var (
 	ErrEmptyDataDir = errors.New("the data directory belongs to no cluster yet")
 	// ErrDataDirInUse means that another process has the directory open.
 	ErrDataDirInUse = errors.New("another raftvip process uses the data directory")
-	// ErrDamaged means that a file of the data directory cannot be parsed.
+	// ErrDamaged means that a file of the data directory cannot be parsed, or has a wrong checksum.
 	ErrDamaged = errors.New("damaged")
 	// ErrLogLost means that the identity exists but the Raft log is missing or damaged.
 	ErrLogLost = errors.New("the Raft log is missing or damaged")
@@ -350,7 +350,7 @@ func (d *DataDir) WriteLastConfig(c any) error { return d.write(configFile, c) }
 func (d *DataDir) WriteCache(c Cache) error {
 	b, err := json.MarshalIndent(c, "", "  ")
 	if err == nil {
-		err = swapIn(d.file(cacheFile), append(b, '\n'))
+		err = swapIn(d.file(cacheFile), append(seal(b), '\n'))
 	}
 	if err == nil {
 		err = syncDir(d.path)
@@ -387,6 +387,9 @@ func (d *DataDir) read(name string, into any) error {
 	if err != nil {
 		return fmt.Errorf("read data directory: %w", err)
 	}
+	if breaksSeal(b) {
+		return fmt.Errorf("%s is %w: it has a wrong checksum", d.file(name), ErrDamaged)
+	}
 	if err := json.Unmarshal(b, into); err != nil {
 		return fmt.Errorf("%s is %w: %w", d.file(name), ErrDamaged, err)
 	}
@@ -407,6 +410,9 @@ func (d *DataDir) write(name string, v any) error {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return fmt.Errorf("write %s: %w", d.file(name), err)
+	}
+	if name != baseFile { // its keys are data, so every release would read the checksum as a setting
+		b = seal(b)
 	}
 	return d.writeBytes(name, append(b, '\n'))
 }

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,50 +18,33 @@ type extent struct {
 
 func (e extent) empty() bool { return e.last == 0 && e.snapshot == 0 }
 
-// extentOf returns the extent of a log and its snapshots.
-func extentOf(logs raft.LogStore, snapshots raft.SnapshotStore) (e extent, err error) {
+// examineLog verifies a log and its snapshots, and returns their extent. hasLog and applied are those of whole.
+func examineLog(logs checkedLog, snapshots snapshotStore, hasLog bool, applied uint64) (e extent, err error) {
 	if e.first, err = logs.FirstIndex(); err != nil {
-		return e, err
+		return e, fmt.Errorf("read log %s: %w", logs.path, err)
 	}
 	if e.last, err = logs.LastIndex(); err != nil {
-		return e, err
+		return e, fmt.Errorf("read log %s: %w", logs.path, err)
 	}
-	if e.last > 0 {
-		var entry raft.Log
-		if err := logs.GetLog(e.last, &entry); err != nil {
-			return e, err
-		}
-		e.lastTerm = entry.Term
-	}
-	list, err := snapshots.List()
+	found, err := snapshots.examine()
 	if err != nil {
+		return e, fmt.Errorf("read snapshots in %s: %w", snapshots.dir, err)
+	}
+	e.snapshot, e.lastTerm = found.usable, found.lastTerm
+	// Raft falls back to an older snapshot, which is enough only if the log has all that came after it.
+	if found.damage != nil && (e.snapshot == 0 || e.whole(hasLog, max(applied, found.newest)) != nil) {
+		return e, found.damage
+	}
+	if err := e.whole(hasLog, applied); err != nil {
+		return e, fmt.Errorf("%s: %w", logs.path, err)
+	}
+	if err := logs.verify(e); err != nil || e.last == 0 {
 		return e, err
 	}
-	var unusable error
-	for _, s := range list {
-		e.lastTerm = max(e.lastTerm, s.Term)
-		if err := testSnapshot(snapshots, s.ID); err != nil { // Raft falls back to an older one
-			unusable = cmp.Or(unusable, err)
-			continue
-		}
-		e.snapshot = max(e.snapshot, s.Index)
-	}
-	if e.snapshot == 0 {
-		return e, unusable
-	}
-	return e, nil
-}
-
-// testSnapshot has the store verify a snapshot's checksum.
-func testSnapshot(snapshots raft.SnapshotStore, id string) error {
-	_, content, err := snapshots.Open(id)
-	switch {
-	case err == nil:
-		return content.Close()
-	case isErrno(err) && !errors.Is(err, fs.ErrNotExist):
-		return err
-	}
-	return fmt.Errorf("%w: snapshot %s: %w", ErrLogLost, id, err)
+	var last raft.Log
+	err = logs.GetLog(e.last, &last)
+	e.lastTerm = max(e.lastTerm, last.Term)
+	return e, err
 }
 
 // whole returns an error if entries are missing. hasLog says that a log existed, and applied is the

@@ -1,10 +1,12 @@
 package store
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -30,13 +32,61 @@ type groupLogs struct {
 }
 
 func openGroupLogs(path string) (*groupLogs, error) {
-	db, err := openBolt(path, func(o bbolt.Options) (*bbolt.DB, error) { return bbolt.Open(path, 0o600, &o) })
+	db, err := openBolt(path, groupsShape, func(o bbolt.Options) (*bbolt.DB, error) { return bbolt.Open(path, 0o600, &o) })
 	if err != nil {
 		return nil, err
 	}
 	l := &groupLogs{db: db}
 	l.writes.do = l.commit
 	return l, nil
+}
+
+// sumKey is where the checksum of a group's record or end is.
+func sumKey(key []byte) []byte { return slices.Concat(key, []byte(".crc")) }
+
+func putWithChecksum(b *bbolt.Bucket, key, value []byte) error {
+	return errors.Join(b.Put(key, value), b.Put(sumKey(key), checksum(value)))
+}
+
+// groupsShape verifies the keys of each group, and their checksums. A damaged key would look like an absent one.
+func groupsShape(tx *bbolt.Tx) error {
+	known := [][]byte{recordKey, sumKey(recordKey), endedKey, sumKey(endedKey), goneKey, logBucket}
+	return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
+		damaged := fmt.Errorf("the record of group %.80q is damaged", name)
+		if b == nil || (b.Bucket(logBucket) == nil) == (b.Get(goneKey) == nil) {
+			return damaged
+		}
+		return b.ForEach(func(key, value []byte) error {
+			sum := b.Get(sumKey(key))
+			if !slices.ContainsFunc(known, func(k []byte) bool { return bytes.Equal(k, key) }) || sum != nil && !bytes.Equal(sum, checksum(value)) {
+				return damaged
+			}
+			return nil
+		})
+	})
+}
+
+// addChecksums protects the records that an older release has written. After a failure the next start tries again.
+func (l *groupLogs) addChecksums() {
+	var unchecked []string
+	_ = l.db.View(func(tx *bbolt.Tx) error {
+		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
+			if b.Get(sumKey(recordKey)) == nil {
+				unchecked = append(unchecked, string(name))
+			}
+			return nil
+		})
+	})
+	if len(unchecked) == 0 {
+		return
+	}
+	_ = l.update(func(tx *bbolt.Tx) (err error) {
+		for _, id := range unchecked {
+			b := tx.Bucket([]byte(id))
+			err = errors.Join(err, b.Put(sumKey(recordKey), checksum(b.Get(recordKey))))
+		}
+		return err
+	})
 }
 
 // commit writes all changes in one transaction. If one of them fails, each is tried alone.
@@ -101,7 +151,7 @@ func (l *groupLogs) create(r state.GroupRecord) error {
 			return err
 		}
 		_, err = b.CreateBucketIfNotExists(logBucket)
-		return errors.Join(err, b.Put(recordKey, text))
+		return errors.Join(err, putWithChecksum(b, recordKey, text))
 	})
 	if err != nil {
 		return fmt.Errorf("make log of group %s: %w", r.ID, err)
@@ -111,7 +161,7 @@ func (l *groupLogs) create(r state.GroupRecord) error {
 
 // end marks a group for removal. remove then deletes its log, and forget deletes the mark.
 func (l *groupLogs) end(id string, version uint64) error {
-	return l.change(id, func(b *bbolt.Bucket) error { return b.Put(endedKey, indexKey(version)) })
+	return l.change(id, func(b *bbolt.Bucket) error { return putWithChecksum(b, endedKey, indexKey(version)) })
 }
 
 func (l *groupLogs) remove(id string) error {

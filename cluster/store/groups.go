@@ -78,8 +78,9 @@ func (d *DataDir) OpenGroups(raftLog *slog.Logger) (_ *Groups, err error) {
 	}
 	found, err := g.logs.groups()
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, groupLogsFile), err)
 	}
+	g.logs.addChecksums()
 	for id, e := range found {
 		switch {
 		case e.gone:
@@ -104,7 +105,7 @@ func (d *DataDir) OpenGroups(raftLog *slog.Logger) (_ *Groups, err error) {
 			return nil, err
 		}
 		if term, _ := votes.GetUint64([]byte(keyCurrentTerm)); term > 0 {
-			return nil, fmt.Errorf("log of group %s: %w: it does not exist, but this node took part in term %d", id, ErrLogLost, term)
+			return nil, fmt.Errorf("log of group %s in %s: %w: it does not exist, but this node took part in term %d", id, dir, ErrLogLost, term)
 		}
 		if err := g.votes.drop(id); err != nil { // its creation was interrupted
 			return nil, err
@@ -140,17 +141,15 @@ func (g *Groups) Open(r state.GroupRecord) (s GroupStore, err error) {
 		}
 		g.records[r.ID] = r
 	}
-	log := groupLog{g.logs, []byte(r.ID)}
-	s.Log = log
-	if s.Snapshots, err = openSnapshots(g.snapshots(r.ID), g.raftLog); err != nil {
+	log := checkedLog{groupLog{g.logs, []byte(r.ID)}, filepath.Join(g.dir, groupLogsFile)}
+	snapshots, err := openSnapshots(g.snapshots(r.ID), g.raftLog)
+	if err != nil {
 		return s, fmt.Errorf("open snapshots of group %s: %w", r.ID, err)
 	}
-	have, err := extentOf(s.Log, s.Snapshots)
+	s.Log, s.Snapshots = log, snapshots
+	have, err := examineLog(log, snapshots, false, 0)
 	if err != nil {
-		return s, fmt.Errorf("read log of group %s in %s: %w", r.ID, g.dir, err)
-	}
-	if err := have.whole(false, 0); err != nil {
-		return s, fmt.Errorf("log of group %s in %s: %w", r.ID, g.dir, err)
+		return s, fmt.Errorf("log of group %s: %w", r.ID, err)
 	}
 	s.Existing = !have.empty()
 	if known {

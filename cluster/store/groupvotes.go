@@ -98,7 +98,7 @@ func (v *groupVotes) open(id string, fresh, sameBoot bool) (*VoteStore, error) {
 	}
 	s := &VoteStore{file: v.file, base: at + voteSlot, sync: v.sync, shared: true}
 	if err := s.load(sameBoot); err != nil {
-		return nil, fmt.Errorf("vote of group %s: %w", id, err)
+		return nil, fmt.Errorf("%s: vote of group %s: %w", v.file.Name(), id, err)
 	}
 	v.stores[id] = s
 	return s, nil

@@ -23,7 +23,7 @@ const (
 )
 
 // openSnapshots opens the snapshot store below dir. After one success, that also works on a full disk.
-func openSnapshots(dir string, log *slog.Logger) (*raft.FileSnapshotStore, error) {
+func openSnapshots(dir string, log *slog.Logger) (snapshotStore, error) {
 	// The spare is only a precaution. Without it the library creates its file, and reports any failure.
 	spare, testFile := filepath.Join(dir, spareFile), filepath.Join(dir, raftTestFile)
 	var before unix.Stat_t
@@ -32,7 +32,8 @@ func openSnapshots(dir string, log *slog.Logger) (*raft.FileSnapshotStore, error
 	if isNoSpace(os.Link(spare, testFile)) && os.Truncate(spare, 0) == nil {
 		_ = os.Link(spare, testFile)
 	}
-	return raft.NewFileSnapshotStoreWithLogger(dir, keptSnapshots, raftlog.New(log))
+	files, err := raft.NewFileSnapshotStoreWithLogger(dir, keptSnapshots, raftlog.New(log))
+	return snapshotStore{files, filepath.Join(dir, "snapshots")}, err
 }
 
 // keepSpare prepares the spare for the next start, if it can. On a nearly full disk it only takes its own room back.

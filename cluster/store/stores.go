@@ -15,6 +15,8 @@ import (
 
 // stores is Raft's persistent state for one group.
 type stores struct {
+	// Entries is Log with checksums. Raft uses it.
+	Entries   raft.LogStore
 	Log       *raftboltdb.BoltStore
 	Votes     *VoteStore
 	Snapshots raft.SnapshotStore
@@ -41,15 +43,15 @@ func Open(dir string, hasLog bool, applied uint64, log *slog.Logger) (s stores, 
 			s.Log.Close()
 		}
 	}()
-	if s.Snapshots, err = openSnapshots(dir, log); err != nil {
+	entries := checkedLog{s.Log, path}
+	snapshots, err := openSnapshots(dir, log)
+	if err != nil {
 		return s, fmt.Errorf("open snapshots: %w", err)
 	}
-	have, err := extentOf(s.Log, s.Snapshots)
+	s.Entries, s.Snapshots = entries, snapshots
+	have, err := examineLog(entries, snapshots, hasLog, applied)
 	if err != nil {
-		return s, fmt.Errorf("read log in %s: %w", dir, err)
-	}
-	if err := have.whole(hasLog, applied); err != nil {
-		return s, fmt.Errorf("%s: %w", dir, err)
+		return s, err
 	}
 	s.Existing = !have.empty()
 	s.Votes, err = openVotes(dir, have, hasLog)
@@ -81,7 +83,17 @@ func openVotes(dir string, have extent, hasLog bool) (*VoteStore, error) {
 
 // OpenStore opens the log. The error for a damaged file wraps ErrLogLost.
 func OpenStore(path string) (*raftboltdb.BoltStore, error) {
-	return openBolt(path, func(o bbolt.Options) (*raftboltdb.BoltStore, error) {
+	return openBolt(path, defaultShape, func(o bbolt.Options) (*raftboltdb.BoltStore, error) {
 		return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &o})
+	})
+}
+
+// defaultShape refuses a bucket whose name is damaged, because raft-boltdb would create an empty one in its place.
+func defaultShape(tx *bbolt.Tx) error {
+	return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
+		if b == nil || string(name) != "logs" && string(name) != "conf" {
+			return fmt.Errorf("the bucket %.20q is damaged", name)
+		}
+		return nil
 	})
 }

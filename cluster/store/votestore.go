@@ -19,8 +19,8 @@ import (
 // values are written several times in each election, while the address is down. One record and one
 // fdatasync take a fraction of the time of a B+tree commit.
 //
-// The file has two slots, so an interrupted write leaves the previous record intact. The log itself
-// is in raft-boltdb.
+// The file has two slots, so an interrupted write leaves the previous record intact. A synced record
+// is copied into the other slot, so that damage to one slot loses no vote. The log itself is in raft-boltdb.
 type VoteStore struct {
 	// Failed, if not nil, is called for each failed write. Set it before the first write.
 	Failed func(error)
@@ -39,6 +39,8 @@ type VoteStore struct {
 	seq     uint64
 	synced  int64 // slot whose content is on disk
 	current voteRecord
+	// written is the encoding of the newest record in the file.
+	written []byte
 	// reserving is set while Reserve syncs without mu. Neither slot may be written meanwhile.
 	reserving bool
 	// unsure is set after a failed write, when the content on disk is unknown.
@@ -136,7 +138,7 @@ func makeVoteStore(path string) (*VoteStore, error) {
 
 // load reads the newest valid slot.
 func (s *VoteStore) load(sameBoot bool) error {
-	found := false
+	found, broken, sequences := false, false, make(map[uint64]int)
 	buf := make([]byte, voteSlot)
 	for slot := range int64(2) {
 		if _, err := s.file.ReadAt(buf, s.base+slot*voteSlot); errors.Is(err, io.EOF) {
@@ -145,6 +147,11 @@ func (s *VoteStore) load(sameBoot bool) error {
 			return fmt.Errorf("%w: %w", ErrLogLost, err)
 		}
 		seq, r, ok := decodeVote(buf)
+		if ok {
+			sequences[seq]++
+		}
+		neverWritten := len(bytes.TrimLeft(buf, "\x00")) == 0
+		broken = broken || !ok && !neverWritten
 		if ok && (!found || seq > s.seq) {
 			s.seq, s.current, s.synced, found = seq, r, slot, true
 		}
@@ -152,8 +159,15 @@ func (s *VoteStore) load(sameBoot bool) error {
 	if !found {
 		return fmt.Errorf("%w: no valid record of the vote", ErrLogLost)
 	}
+	if broken && sameBoot { // only a power loss tears a write, and the slot may have had a newer term
+		return fmt.Errorf("%w: a record of the vote is damaged", ErrLogLost)
+	}
 	if err := s.sync(); err != nil { // it may be in memory only
 		return fmt.Errorf("write vote: %w", err)
+	}
+	s.written = encodeVote(s.seq, s.current)
+	if sequences[s.seq] == 1 {
+		s.mirror()
 	}
 	if r, changed := s.current.found(sameBoot); changed {
 		return s.change(true, func(c *voteRecord) { *c = r })
@@ -238,18 +252,23 @@ func (s *VoteStore) write(sync bool) (err error) {
 	}()
 	// Do not overwrite the synced slot until the other slot is synced.
 	slot := 1 - s.synced
-	if _, err := s.file.WriteAt(encodeVote(s.seq+1, s.current), s.base+slot*voteSlot); err != nil {
+	record := encodeVote(s.seq+1, s.current)
+	if _, err := s.file.WriteAt(record, s.base+slot*voteSlot); err != nil {
 		return fmt.Errorf("write vote: %w", err)
 	}
-	s.seq++
+	s.seq, s.written = s.seq+1, record
 	if sync {
 		if err := s.sync(); err != nil {
 			return fmt.Errorf("write vote: %w", err)
 		}
 		s.synced = slot
+		s.mirror()
 	}
 	return nil
 }
+
+// mirror copies the synced record into the other slot, without a sync. If that fails, the record is safe all the same.
+func (s *VoteStore) mirror() { _, _ = s.file.WriteAt(s.written, s.base+(1-s.synced)*voteSlot) }
 
 // change writes a changed record; on an error the old one stays in force.
 func (s *VoteStore) change(sync bool, f func(*voteRecord)) error {
@@ -314,6 +333,7 @@ func (s *VoteStore) Reserve(term uint64, candidate []byte) error {
 		return s.fail(fmt.Errorf("write vote: %w", err))
 	}
 	s.synced = 1 - s.synced
+	s.mirror()
 	if s.Saved() {
 		return nil
 	}

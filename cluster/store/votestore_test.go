@@ -63,7 +63,7 @@ func TestVoteStorePersistsTermAndVote(t *testing.T) {
 	s = reopen(t, path, s)
 	expectVote(t, s, 7, 7, "10.0.0.1:7355")
 
-	// A write that is cut off leaves the one before it.
+	// A write that a power loss cuts off leaves the one before it.
 	must(s.SetUint64([]byte(keyCurrentTerm), 9))
 	newest := (1 - s.synced) * voteSlot
 	s.Close()
@@ -72,7 +72,7 @@ func TestVoteStorePersistsTermAndVote(t *testing.T) {
 	_, err = f.WriteAt([]byte("garbage"), newest+10)
 	must(err)
 	f.Close()
-	s, err = openVoteStore(path, false, true)
+	s, err = openVoteStore(path, false, false)
 	must(err)
 	expectVote(t, s, 7, 7, "10.0.0.1:7355")
 	s.Close()

@@ -1,6 +1,7 @@
 package witness
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -56,6 +57,36 @@ func TestFileCutShortAffectsOnlyItsCluster(t *testing.T) {
 				time.Sleep(8 * retryMin)
 				awaitVote(damaged)
 			}
+		}
+	})
+}
+
+func TestFlippedBitAffectsOnlyItsCluster(t *testing.T) {
+	simulate(t, func(t *testing.T, sim *daemontest.Network, s Settings) {
+		w, stop := start(t, s)
+		damaged, other := newPair(t, sim, 0, time.Second, "web"), newPair(t, sim, 1, time.Second)
+		for _, p := range []*pair{damaged, other} {
+			add(t, w, p)
+			eventually(t, "three vote", func() bool { return p.voters() == 3 })
+		}
+		id, dir := damaged.secret.ClusterID(), w.root.dir(damaged.secret.ClusterID())
+		eventually(t, "it votes in both groups", func() bool { return statusOf(w, id).Groups == 2 })
+		stop()
+		files := testutil.FilesIn(t, dir)
+		for _, flip := range testutil.Flips(t, files, testutil.Size(100, 5)) {
+			flip.Apply(t, dir, files)
+			w, stop = start(t, s)
+			eventually(t, fmt.Sprintf("the witness votes in the other cluster after %v", flip), func() bool {
+				return statusOf(w, other.secret.ClusterID()).State == api.WitnessVotes
+			})
+			time.Sleep(retryMin / 2)
+			for _, fault := range statusOf(w, id).Faults {
+				isThisTestsRollback := strings.Contains(fault, "rolled back") // each round restores the same files
+				if !isThisTestsRollback && !strings.Contains(fault, "witness add --replace") {
+					t.Errorf("%v: got %q, want a remedy", flip, fault)
+				}
+			}
+			stop()
 		}
 	})
 }
