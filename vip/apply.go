@@ -167,15 +167,9 @@ func (k *Keeper) addAll(jobs []*job, start time.Duration, seq uint64) (stale boo
 
 // addGuarded is addAll for jobs that are armed and whose links are guarded.
 func (k *Keeper) addGuarded(jobs []*job, start time.Duration, seq uint64) (stale bool) {
-	records := map[linkAddr]string{}
-	if k.cfg.Journal != nil {
-		for _, j := range jobs {
-			records[j.target] = j.e.want.Link
-		}
-	}
 	// A full disk must not prevent a takeover. The address lifetime still removes what a crash
 	// leaves behind.
-	k.setErr("address journal", k.cfg.Journal.add(records))
+	k.setErr("address journal", k.cfg.Journal.add(k.unmarkable(jobs)))
 
 	// Notify and log only after the last address. Observers would otherwise compete with the
 	// remaining adds for CPU time and the lock.
@@ -206,6 +200,10 @@ func (k *Keeper) addGuarded(jobs []*job, start time.Duration, seq uint64) (stale
 			c := Change{Kind: AddAddress, Link: j.target.link, Address: j.form}
 			if j.step.adopt {
 				c.Kind = RefreshAddress
+			}
+			j.unmarked = j.readd && k.cfg.Bequeathing != nil && k.cfg.Bequeathing()
+			if j.unmarked {
+				c.Address.Protocol = 0
 			}
 			changes = append(changes, c)
 		}
@@ -246,6 +244,7 @@ func (k *Keeper) placed(j *job, now time.Duration) (loud bool) {
 	k.mirror.add(j.target.link, k.seen(j.form))
 	e.kernel.placed, e.kernel.at, e.kernel.spec, e.kernel.form = true, j.target, e.want, j.form
 	e.retry.succeeded()
+	k.settleInherited(j)
 	if reform {
 		e.h.log.Info("address reconfigured because the interface's own addresses changed", "vip", j.form.Prefix, "link", e.want.Link)
 		e.setState(StatePresent, e.lost.removals.why(), now)

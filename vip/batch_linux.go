@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/vishvananda/netlink/nl"
@@ -56,6 +57,8 @@ func (h *Netlink) Change(changes []Change) []error {
 	if !h.marks {
 		ownMarks.note(changes)
 		defer func() { ownMarks.retract(changes, errs) }()
+	} else if !h.remarks {
+		ownMarks.note(slices.DeleteFunc(slices.Clone(changes), func(c Change) bool { return c.Kind != RefreshAddress }))
 	}
 	for start := 0; start < len(changes); start += maxBatch {
 		part := changes[start:min(start+maxBatch, len(changes))]

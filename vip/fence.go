@@ -29,6 +29,9 @@ func (k *Keeper) fence(now time.Duration) time.Duration {
 	k.mu.Lock()
 	for _, h := range k.holdings {
 		for _, a := range h.fenced {
+			if _, unarmed := k.inherited[a.Addr()]; unarmed {
+				continue // a fence would silence it
+			}
 			// The frames of a virtual MAC address pass its parent too. A link-local address is not the parent's.
 			ip, l := a.Prefix.Addr(), k.mirror.link(a.Carrier())
 			if l != nil && !h.ended && (k.mirror.foreign[ip] == 0 || k.unguarded(l, ip) == "") && (a.Base == "" || !isLinkLocal(ip)) {

@@ -20,7 +20,8 @@ type Netlink struct {
 	changes *changeSocket
 	list    map[int]*nl.SocketHandle // a separate socket, so that a dump does not delay a change
 	linger  linger
-	marks   bool
+	// marks is the result of Marks. remarks is true if rewriting an IPv4 address stores its mark too.
+	marks, remarks bool
 	// primaries holds the links that have such addresses; promoteMu protects it.
 	primaries map[int]*primaries
 }
@@ -30,7 +31,7 @@ var _ Host = (*Netlink)(nil)
 // OpenHost opens rtnetlink sockets. Listing and watching need no privilege. Changes need
 // CAP_NET_ADMIN.
 func OpenHost() (*Netlink, error) {
-	h := &Netlink{marks: kernelMarks(), primaries: map[int]*primaries{}}
+	h := &Netlink{marks: kernelAtLeast(5, 18), remarks: kernelAtLeast(6, 4), primaries: map[int]*primaries{}}
 	var err error
 	if h.changes, err = openChangeSocket(); err != nil {
 		return nil, fmt.Errorf("open route netlink socket: %w", err)
@@ -61,12 +62,12 @@ func (h *Netlink) Close() {
 // backport of the feature also uses the journal, which is harmless.
 func (h *Netlink) Marks() bool { return h.marks }
 
-func kernelMarks() bool {
+func kernelAtLeast(major, minor int) bool {
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
 		return false
 	}
-	return releaseAtLeast(unix.ByteSliceToString(u.Release[:]), 5, 18)
+	return releaseAtLeast(unix.ByteSliceToString(u.Release[:]), major, minor)
 }
 
 // releaseAtLeast compares the first two numbers of a kernel release.

@@ -14,6 +14,8 @@ type job struct {
 	form   KernelAddress
 	// retained marks the refresh of a retained address, which needs no valid gate.
 	retained bool
+	// readd marks an address that another program has removed. unmarked is set if it is put back without the mark.
+	readd, unmarked bool
 }
 
 // inOrder sorts jobs so that the quick ones come first: Holdings with few jobs before those with

@@ -17,8 +17,8 @@ import (
 )
 
 // A Journal is a file that records raftvip's addresses on kernels that do not store the address
-// protocol number (see Host.Marks). It is written before an address is added, unless the disk is
-// slow. Several Keepers may share one Journal.
+// protocol number (see Host.Marks), and inherited ones. It is written before an address is added,
+// unless the disk is slow. Several Keepers may share one Journal.
 //
 // The file is replaced by rename and is not synced. It has to survive a crash of the process, but
 // not of the machine: after a reboot the addresses are gone and its boot ID no longer matches.

@@ -50,8 +50,8 @@ type KeeperConfig struct {
 	Guard Guard
 	// Logger may be nil.
 	Logger *slog.Logger
-	// Journal is shared by all Keepers of a Host, and may be nil. It is used only if Host.Marks is
-	// false.
+	// Journal is shared by all Keepers of a Host, and may be nil. It records the addresses that
+	// the kernel may not mark.
 	Journal *Journal
 	// Hearing reports which links forward traffic. Nil means that all do.
 	Hearing Hearer
@@ -71,6 +71,9 @@ type KeeperConfig struct {
 	// Crowding returns how many repetitions a burst leaves out, because other ARP frames have nearly
 	// used up the switch's limit. It must not block, and may be nil.
 	Crowding func() int
+	// Bequeathing reports whether a program is starting that will get the addresses by Bequeath, and deletes them
+	// first. They are put back without the mark, which Linux before 6.4 cannot remove in place. It may be nil.
+	Bequeathing func() bool
 	// Now is the clock. Nil means CLOCK_BOOTTIME.
 	Now func() time.Duration
 }
@@ -94,12 +97,14 @@ type Keeper struct {
 	closing    bool       // Run is releasing everything before it returns
 	stopped    bool       // Run has returned
 	mirror     *mirror
-	byAddr     map[netip.Addr]*entry // the newest entry of each Address.Addr; see entry.next
-	rivals     map[netip.Addr]bool   // addresses that are entries of several Holdings
-	reannounce map[int]bool          // links whose addresses are to be announced again
-	deletes    map[linkAddr]int      // our deletions whose event has not arrived yet
-	errs       map[string]error      // current errors, by part
-	changed    chan struct{}         // nil until Changed is called
+	byAddr     map[netip.Addr]*entry        // the newest entry of each Address.Addr; see entry.next
+	rivals     map[netip.Addr]bool          // addresses that are entries of several Holdings
+	reannounce map[int]bool                 // links whose addresses are to be announced again
+	deletes    map[linkAddr]int             // our deletions whose event has not arrived yet
+	errs       map[string]error             // current errors, by part
+	changed    chan struct{}                // nil until Changed is called
+	inherited  map[netip.Addr]inheritedCopy // by Address.Addr
+	bequest    *bequest                     // nil until Bequeath is called
 	// reloading is set while the loop lists the kernel's state. Events are kept in missed, to be
 	// replayed on top of that list. A Snapshot ends the reload.
 	reloading bool
@@ -127,9 +132,6 @@ func NewKeeper(cfg KeeperConfig) *Keeper {
 	if cfg.Lifetime > 0 {
 		cfg.Lifetime = max(cfg.Lifetime.Round(time.Second), time.Second)
 	}
-	if cfg.Host.Marks() {
-		cfg.Journal = nil
-	}
 	k := &Keeper{
 		cfg:        cfg,
 		now:        cfg.Now,
@@ -140,6 +142,7 @@ func NewKeeper(cfg KeeperConfig) *Keeper {
 		reannounce: map[int]bool{},
 		deletes:    map[linkAddr]int{},
 		errs:       map[string]error{},
+		inherited:  map[netip.Addr]inheritedCopy{},
 		loop:       loopState{queue: newBurstQueue[*entry](), armed: map[netip.Addr]arming{}, raised: map[int]bool{}},
 	}
 	if cfg.Hearing != nil {

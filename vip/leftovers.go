@@ -21,7 +21,7 @@ type Leftover struct {
 }
 
 // RemoveLeftovers removes all addresses that are provably raftvip's: those marked with AddrProtocol
-// and, if the kernel does not store that, those in the journal at journalPath (which may be empty).
+// and those in the journal at journalPath (which may be empty).
 // Addresses that other software configured stay.
 //
 // Call it at start-up, with the guard shut and before any Keeper runs, or from a clean-up command.
@@ -81,7 +81,7 @@ func leftovers(host Host, journalPath string, logger *slog.Logger) (changes []Ch
 		return nil, nil, err
 	}
 	recorded := map[linkAddr]bool{}
-	if journalPath != "" && !host.Marks() {
+	if journalPath != "" {
 		entries, err := readJournal(journalPath)
 		if err != nil {
 			// A damaged journal must not prevent start-up. It results from a crash of the machine,

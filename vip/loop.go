@@ -22,12 +22,13 @@ const (
 
 // loopState belongs to the Run goroutine.
 type loopState struct {
-	queue     *burstQueue[*entry]
-	armed     map[netip.Addr]arming
-	armRetry  time.Duration
-	moveRetry time.Duration
-	lifeAt    time.Duration // next refresh of the lifetimes of a Holding whose gate is valid, or never
-	reload    bool          // the mirror must be reread
+	queue      *burstQueue[*entry]
+	armed      map[netip.Addr]arming
+	armRetry   time.Duration
+	moveRetry  time.Duration
+	lifeAt     time.Duration // next refresh of the lifetimes of a Holding whose gate is valid, or never
+	reload     bool          // the mirror must be reread
+	bequeathed bool
 	// announceAt is when a failed announcement is retried, or never.
 	announceAt time.Duration
 	raised     map[int]bool       // on-demand links that the Keeper has set up
@@ -48,6 +49,9 @@ func (a arming) covers(ip netip.Addr, link int) bool { return a.ok && a.as == gu
 // pass does everything that is due and returns when the next pass is. If Set is called meanwhile,
 // it returns early and asks for another pass at once.
 func (k *Keeper) pass() (next time.Duration) {
+	if k.hasBequeathed() {
+		return never
+	}
 	now := k.now()
 	if wait := k.ensureMirror(); wait > 0 {
 		return now + wait
@@ -167,6 +171,7 @@ func (k *Keeper) plan(now time.Duration) (seq uint64, jobs []job, moves []*move,
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	seq, next = k.seq.Load(), never
+	k.markInherited()
 	for _, h := range k.holdings {
 		h.follow(now)
 	}
@@ -339,6 +344,7 @@ func (k *Keeper) view(e *entry, valid bool) (view, KernelAddress) {
 		v.behind = v.put && around.after > l.order[form.Prefix]
 	}
 	v.target = linkAddr{link: l.Index, prefix: form.Prefix}
+	k.viewInherited(e, &v)
 	return v, form
 }
 

@@ -54,7 +54,7 @@ func (k *Keeper) planAddress(p *holdingPlan, h *Holding, e *entry) (postponed bo
 	v, form := k.view(e, h.valid)
 	s := k.stepFor(p, e, v)
 	stuck := e.retry.deleteFailures > 0
-	j := job{e: e, step: s, target: v.target, form: form}
+	j := job{e: e, step: s, target: v.target, form: form, readd: e.lost.missing}
 	if s.requeue {
 		j.step.requeue = p.planRequeue(j, v)
 	}

@@ -28,7 +28,9 @@ func (k *Keeper) requeueAll(jobs []*job, seq uint64) (stale bool) {
 	changes := make([]Change, 0, requeueSteps*len(jobs))
 	for _, j := range jobs {
 		steps := requeueing(j)
-		records[linkAddrOf(steps[0])] = j.e.want.Link
+		if !k.cfg.Host.Marks() {
+			records[linkAddrOf(steps[0])] = j.e.want.Link
+		}
 		changes = append(changes, steps...)
 	}
 	k.setErr("address journal", k.cfg.Journal.add(records))

@@ -16,6 +16,8 @@ import (
 // Otherwise it stays Backup, ready to take over. That happens if a better router is master, if the
 // machine has only just started, or if a better router has just resigned, so that
 // others of higher priority come first. Calling Entitle again repeats the evaluation.
+//
+// Before Startup, fellow makes the machine start as master. It then never reports a loss for addresses that are up.
 func (m *Machine) Entitle(now time.Duration, fellow bool) []Action {
 	if !m.config.Hybrid {
 		return nil
@@ -24,6 +26,7 @@ func (m *Machine) Entitle(now time.Duration, fellow bool) []Action {
 		m.entitled = true
 		m.duplicate = duplicate{}
 	}
+	m.continues = fellow && m.state == Initialize
 	if m.state != Backup {
 		return nil
 	}
@@ -56,9 +59,9 @@ func (m *Machine) claim(now time.Duration, fellow bool) string {
 		return fmt.Sprintf("owns the group, and %s has resigned", s.addr)
 	case !s.known || s.resigned:
 		return ""
-	case m.beats(s.priority, s.addr) || m.config.NoPreempt:
+	case s.priority >= m.config.Priority || m.config.NoPreempt: // addresses break a tie only between two masters
 		return ""
-	case s.priority < m.config.Priority && m.delayed(now):
+	case m.delayed(now):
 		return ""
 	}
 	return fmt.Sprintf("owns the group, and preempts %s (priority %d) with priority %d", s.addr, s.priority, m.config.Priority)

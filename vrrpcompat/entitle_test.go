@@ -130,9 +130,9 @@ func TestHybridMemberBesideForeignRouters(t *testing.T) {
 			{1100 * ms, hear(0, higher), "", Backup},
 			{1101 * ms, entitle, "send 100, master", Master},
 		}},
-		{"a router of equal priority and lower address: the same", nil, []do{
+		{"a router of equal priority and lower address: not, as for any backup", nil, []do{
 			{1 * sec, hear(100, lower), "", Backup},
-			{1100 * ms, entitle, "send 100, master", Master},
+			{1100 * ms, entitle, "", Backup},
 		}},
 		{"nopreempt: not", func(c *MachineConfig) { c.NoPreempt = true }, []do{
 			{1 * sec, hear(99, higher), "", Backup},
@@ -368,5 +368,20 @@ func TestHybridKnowsMaster(t *testing.T) {
 	got := m.Entitle(at, false)
 	if b, ok := got[1].(BecomeMaster); !ok || !strings.Contains(b.Reason, "owns the group") {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestMachineThatContinuesStartsAsMaster(t *testing.T) {
+	for _, continues := range []bool{true, false} {
+		m := NewMachine(MachineConfig{Version: V3, Priority: 100, Interval: sec, Hybrid: true})
+		m.Entitle(0, continues)
+		_, reportsLoss := m.Startup(0)[0].(BecomeBackup)
+		if isMaster := m.State() == Master; isMaster != continues || reportsLoss == continues {
+			t.Errorf("after Entitle(%v), Startup gives %v, and reports a loss: %v", continues, m.State(), reportsLoss)
+		}
+		m.Shutdown(sec)
+		if m.Startup(2 * sec); m.State() != Backup {
+			t.Errorf("after Entitle(%v), a second Startup gives %v, want backup", continues, m.State())
+		}
 	}
 }

@@ -67,6 +67,8 @@ type Machine struct {
 	state    State
 	entitled bool
 	fellows  []netip.Addr
+	// continues makes the next Startup enter Master; see Entitle.
+	continues bool
 
 	// deadline is the end of the running timer: Adver_Timer of a Master,
 	// Active_Down_Timer of a Backup. ticking tells whether one is running.

@@ -12,8 +12,13 @@ func (m *Machine) Startup(now time.Duration) []Action {
 	if m.state != Initialize {
 		return nil
 	}
+	continues := m.continues
+	m.continues = false
 	if m.entitled && m.config.Priority == PriorityOwner {
 		return m.becomeMaster(now, "is the address owner (priority 255)")
+	}
+	if m.entitled && continues {
+		return m.becomeMaster(now, "owns the group, and continues as master")
 	}
 	m.interval = m.config.Interval
 	m.becomeBackup(now + m.DownInterval())

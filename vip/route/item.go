@@ -27,6 +27,8 @@ type Item struct {
 	Refused netip.Addr
 	// Owner is the instance that the item belongs to, or "" for the node itself.
 	Owner string
+	// Transient means that Bequeath removes the item.
+	Transient bool
 	// Barred, if not nil, is the reason why the item must not be installed.
 	Barred error
 }

@@ -23,12 +23,14 @@ const (
 	remind = time.Minute
 )
 
-// Config configures a Keeper. All fields but Log are required.
+// Config configures a Keeper. All fields but Inherited and Log are required.
 type Config struct {
 	Kernel Kernel
 	// Wanted returns the wanted items in the order in which to add them: a route comes after the
 	// addresses that it needs. more is true if the list may change without a call of Look.
 	Wanted func() (items []Item, more bool)
+	// Inherited is called after Wanted. It returns the routes and rules that keepalived has left, each once.
+	Inherited func() []Item
 	// Told is called when the Problems change.
 	Told func([]Problem)
 	// Looked is called when the set of Tried items changes.
@@ -47,7 +49,8 @@ func (p Problem) String() string { return fmt.Sprintf("%s: %s", p.Item, p.Err) }
 // A Keeper is the reconciler for items: it adds the wanted ones and removes the rest of its own.
 type Keeper struct {
 	Config
-	woken chan struct{} // cap 1
+	woken    chan struct{} // cap 1
+	bequests chan chan<- error
 
 	// The following fields belong to Run.
 	put  []Item // the added items, in the order of adding
@@ -63,7 +66,7 @@ type Keeper struct {
 // NewKeeper returns a Keeper with no items. It starts nothing; call Run.
 func NewKeeper(c Config) *Keeper {
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	return &Keeper{Config: c, woken: make(chan struct{}, 1), problems: map[string]Problem{}, restored: map[string]time.Time{}}
+	return &Keeper{Config: c, woken: make(chan struct{}, 1), bequests: make(chan chan<- error), problems: map[string]Problem{}, restored: map[string]time.Time{}}
 }
 
 // Look tells the Keeper that the wanted items may have changed. It never blocks, and does nothing
@@ -81,6 +84,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	defer timer.Stop()
 	for {
 		wanted, more := k.Wanted()
+		k.inherit()
 		began := time.Now()
 		k.reconcile(wanted)
 		timer.Stop()
@@ -89,6 +93,9 @@ func (k *Keeper) Run(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
+			return k.end()
+		case result := <-k.bequests:
+			k.bequeath(ctx, result)
 			return k.end()
 		case <-k.woken:
 		case <-timer.C:

@@ -37,9 +37,9 @@ func family(six bool) uint8 {
 
 // routeMessage is the part of a request that says which route. deletion leaves out what the
 // kernel need not compare.
-func routeMessage(r *iproute.Route, deletion bool) ([]nl.NetlinkRequestData, error) {
+func routeMessage(r *iproute.Route, protocol uint8, deletion bool) ([]nl.NetlinkRequestData, error) {
 	m := nl.NewRtMsg()
-	m.Family, m.Type, m.Protocol = family(r.Dst.Addr().Is6()), r.Type, Protocol
+	m.Family, m.Type, m.Protocol = family(r.Dst.Addr().Is6()), r.Type, protocol
 	m.Dst_len, m.Scope, m.Tos = uint8(r.Dst.Bits()), r.Scope, r.TOS
 	out := []nl.NetlinkRequestData{m, attr(unix.RTA_DST, r.Dst.Addr().AsSlice())}
 	table, err := tableOf(r)
@@ -175,14 +175,14 @@ func linkIndex(name string) (uint32, error) {
 }
 
 // ruleMessage is the part of a request that says which rule.
-func ruleMessage(r *iproute.Rule) []nl.NetlinkRequestData {
+func ruleMessage(r *iproute.Rule, protocol uint8) []nl.NetlinkRequestData {
 	m := nl.NewRtMsg() // struct fib_rule_hdr has the same shape, and the action for a type
 	m.Family, m.Type, m.Tos = family(r.IPv6), r.Action, r.TOS
 	m.Table, m.Scope, m.Protocol = unix.RT_TABLE_UNSPEC, 0, 0
 	if r.Not {
 		m.Flags = netlink.FibRuleInvert
 	}
-	out := []nl.NetlinkRequestData{m, attr(nl.FRA_PROTOCOL, u8(Protocol)), attr(nl.FRA_PRIORITY, u32(r.Priority))}
+	out := []nl.NetlinkRequestData{m, attr(nl.FRA_PROTOCOL, u8(protocol)), attr(nl.FRA_PRIORITY, u32(r.Priority))}
 	add := func(there bool, kind int, value []byte) {
 		if there {
 			out = append(out, attr(kind, value))

@@ -43,7 +43,10 @@ func (n *Netlink) Close() {
 }
 
 // Add implements Kernel.
-func (n *Netlink) Add(i Item) error {
+func (n *Netlink) Add(i Item) error { return n.add(i, Protocol) }
+
+// add gives a route or rule a protocol number.
+func (n *Netlink) add(i Item, protocol uint8) error {
 	flags := unix.NLM_F_CREATE
 	switch {
 	case i.Refused.IsValid():
@@ -51,7 +54,7 @@ func (n *Netlink) Add(i Item) error {
 	case i.Address != nil:
 		return n.address(vip.AddAddress, i.Address)
 	case i.Rule != nil:
-		return n.request(unix.RTM_NEWRULE, flags|unix.NLM_F_EXCL, ruleMessage(i.Rule))
+		return n.request(unix.RTM_NEWRULE, flags|unix.NLM_F_EXCL, ruleMessage(i.Rule, protocol))
 	}
 	switch i.Route.Order {
 	case iproute.Add:
@@ -59,7 +62,7 @@ func (n *Netlink) Add(i Item) error {
 	case iproute.Append:
 		flags |= unix.NLM_F_APPEND
 	}
-	m, err := routeMessage(i.Route, false)
+	m, err := routeMessage(i.Route, protocol, false)
 	if err != nil {
 		return err
 	}
@@ -67,16 +70,19 @@ func (n *Netlink) Add(i Item) error {
 }
 
 // Remove implements Kernel.
-func (n *Netlink) Remove(i Item) error {
+func (n *Netlink) Remove(i Item) error { return n.remove(i, Protocol) }
+
+// remove removes a route or rule only if it has a protocol number.
+func (n *Netlink) remove(i Item, protocol uint8) error {
 	switch {
 	case i.Refused.IsValid():
 		return refuse((*refusals).remove, i.Refused)
 	case i.Address != nil:
 		return n.address(vip.DeleteAddress, i.Address)
 	case i.Rule != nil:
-		return n.request(unix.RTM_DELRULE, 0, ruleMessage(i.Rule))
+		return n.request(unix.RTM_DELRULE, 0, ruleMessage(i.Rule, protocol))
 	}
-	m, err := routeMessage(i.Route, true)
+	m, err := routeMessage(i.Route, protocol, true)
 	if err != nil {
 		return err
 	}
@@ -135,11 +141,11 @@ func (n *Netlink) Missing(items []Item) ([]Item, error) {
 		}
 		of, deletion := kind{rule: i.Rule != nil}, []nl.NetlinkRequestData(nil)
 		if of.rule {
-			of.six, deletion = i.Rule.IPv6, ruleMessage(i.Rule)
+			of.six, deletion = i.Rule.IPv6, ruleMessage(i.Rule, Protocol)
 		} else {
 			var err error
 			of.six = i.Route.Dst.Addr().Is6()
-			if deletion, err = routeMessage(i.Route, true); err != nil {
+			if deletion, err = routeMessage(i.Route, Protocol, true); err != nil {
 				missing = append(missing, i) // its interface is not there
 				continue
 			}

@@ -20,6 +20,8 @@ type Host struct {
 	// NoMarks simulates a kernel that does not store the address protocol number. Set it before
 	// use.
 	NoMarks bool
+	// KeepsIPv4Marks simulates Linux 5.18 to 6.3, where rewriting an IPv4 address leaves that number. Set it before use.
+	KeepsIPv4Marks bool
 	// Delay is how long each change takes. Set it before use.
 	Delay time.Duration
 	// BeforeBatch, if not nil, is called with the argument of each Change. Set it before use.
@@ -331,6 +333,9 @@ func (h *Host) put(l *vip.Link, a vip.KernelAddress) {
 		a.Protocol = 0
 	}
 	if i := slices.IndexFunc(l.Addresses, same(a.Prefix)); i >= 0 {
+		if h.KeepsIPv4Marks && a.Prefix.Addr().Is4() {
+			a.Protocol = l.Addresses[i].Protocol
+		}
 		l.Addresses[i] = a // where it stands, as in the kernel
 	} else {
 		l.Addresses = append(l.Addresses, a)
