@@ -22,6 +22,13 @@ type Policy struct {
 	User, Group string
 	// Secure is enable_script_security.
 	Secure bool
+	Umask  Umask
+}
+
+// A Umask is the file mode creation mask of a script. Unless it is Set, a script inherits that of its parent.
+type Umask struct {
+	Bits fs.FileMode
+	Set  bool
 }
 
 // A Command says what to run, and as which user.

@@ -42,6 +42,7 @@ type Executor struct {
 
 type fork struct {
 	cmd    *exec.Cmd
+	umask  Umask
 	result chan error
 }
 
@@ -73,9 +74,19 @@ func (r *Executor) Serve(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case f := <-r.forks:
-			f.result <- startClean(f.cmd)
+			f.result <- f.start()
 		}
 	}
+}
+
+// start runs on the forking thread.
+func (f fork) start() error {
+	if f.umask.Set {
+		// The thread gets a mask of its own. Where a filter forbids that, the process has the script's mask during the fork.
+		_ = unix.Unshare(unix.CLONE_FS)
+		defer unix.Umask(unix.Umask(int(f.umask.Bits)))
+	}
+	return startClean(f.cmd)
 }
 
 // Start starts a command and does not block. A failure to start is an outcome like any other.
@@ -123,7 +134,7 @@ func (r *Executor) perform(c Command, p *execProcess) Outcome {
 	if r.service != "" && !c.Own {
 		spawn = r.spawnRemote
 	}
-	wait, err := spawn(cmd, p)
+	wait, err := spawn(cmd, c.Policy.Umask, p)
 	if written != nil {
 		written.Close()
 	}
@@ -150,8 +161,8 @@ func (r *Executor) perform(c Command, p *execProcess) Outcome {
 type waitFunc func() (syscall.WaitStatus, error)
 
 // spawn starts a command as a child of this process, and has p signal it.
-func (r *Executor) spawn(cmd *exec.Cmd, p *execProcess) (waitFunc, error) {
-	f := fork{cmd: cmd, result: make(chan error, 1)}
+func (r *Executor) spawn(cmd *exec.Cmd, umask Umask, p *execProcess) (waitFunc, error) {
+	f := fork{cmd: cmd, umask: umask, result: make(chan error, 1)}
 	select {
 	case <-r.stopped:
 		return nil, errStopped

@@ -83,7 +83,7 @@ func TestExecReportsExitStatusAndOutput(t *testing.T) {
 		{"missing interpreter", cmd(noInterp), "failed (cannot run: " + noInterp + ": its interpreter does not exist)", ""},
 		{"not a program", cmd(garbage), "failed (cannot run: " + garbage + ": exec format error)", ""},
 		{"no command", cmd(), "failed (cannot run: empty command)", ""},
-		{"unknown user", cmd("true").as("no-such-user"), "failed (cannot run: look up user no-such-user: user: unknown user", ""},
+		{"unknown user", cmd("true").as("no-such-user"), "failed (cannot run: its user or group does not exist)", ""},
 		{"file can be opened", cmd("<" + file), "succeeded", ""},
 		{"file can be opened, with a space", cmd("<", file), "succeeded", ""},
 		{"file cannot be opened", cmd("<" + dir + "/none"), "failed (cannot open " + dir + "/none: no such file or directory)", ""},

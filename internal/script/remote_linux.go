@@ -40,6 +40,7 @@ type spawnRequest struct {
 	Path       []byte
 	Args, Env  [][]byte
 	Credential *syscall.Credential
+	Umask      Umask
 }
 
 type spawnResult struct {
@@ -57,13 +58,13 @@ func convertAll[To, From string | []byte](all []From) []To {
 }
 
 // spawnRemote is like spawn, but starts the command through the script service.
-func (r *Executor) spawnRemote(cmd *exec.Cmd, p *execProcess) (waitFunc, error) {
+func (r *Executor) spawnRemote(cmd *exec.Cmd, umask Umask, p *execProcess) (waitFunc, error) {
 	conn, err := r.dialService(p)
 	if err != nil {
 		return nil, err
 	}
 	p.tail.replace("")
-	if err := sendRequest(conn, cmd); err != nil {
+	if err := sendRequest(conn, cmd, umask); err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("%w: %w", errServiceEnded, err)
 	}
@@ -113,7 +114,7 @@ func (r *Executor) dialService(p *execProcess) (*net.UnixConn, error) {
 	}
 }
 
-func sendRequest(conn *net.UnixConn, cmd *exec.Cmd) error {
+func sendRequest(conn *net.UnixConn, cmd *exec.Cmd, umask Umask) error {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -131,6 +132,6 @@ func sendRequest(conn *net.UnixConn, cmd *exec.Cmd) error {
 		return err
 	}
 	return json.NewEncoder(conn).Encode(spawnRequest{
-		Path: []byte(cmd.Path), Args: convertAll[[]byte](cmd.Args), Env: convertAll[[]byte](cmd.Env), Credential: cmd.SysProcAttr.Credential,
+		Path: []byte(cmd.Path), Args: convertAll[[]byte](cmd.Args), Env: convertAll[[]byte](cmd.Env), Credential: cmd.SysProcAttr.Credential, Umask: umask,
 	})
 }

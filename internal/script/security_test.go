@@ -125,8 +125,8 @@ func TestScriptIdentity(t *testing.T) {
 		{name: "by number", script: Command{User: "65534"}, uid: "65534"},
 		{name: "script_user", global: Policy{User: "nobody"}, uid: "65534"},
 		{name: "the default user, else the daemon's own", uid: fallback},
-		{name: "unknown user", script: Command{User: "no-such-user"}, err: "look up user no-such-user: user: unknown user"},
-		{name: "unknown group", script: Command{User: "nobody", Group: "no-such-group"}, err: "look up group no-such-group: group: unknown group"},
+		{name: "unknown user", script: Command{User: "no-such-user"}, err: "its user or group does not exist"},
+		{name: "unknown group", script: Command{User: "nobody", Group: "no-such-group"}, err: "its user or group does not exist"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			id, err := tt.global.Identity(tt.script.User, tt.script.Group)

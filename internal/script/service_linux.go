@@ -98,7 +98,7 @@ func (r *Executor) spawnRequested(conn *net.UnixConn, in *json.Decoder, p *execP
 	}
 	cmd := scriptCmd(string(req.Path), convertAll[string](req.Args), convertAll[string](req.Env), req.Credential)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = streams[0], streams[1], streams[2]
-	wait, err := r.spawn(cmd, p)
+	wait, err := r.spawn(cmd, req.Umask, p)
 	return cmd.Process, wait, err
 }
 

@@ -107,3 +107,21 @@ func TestScriptServiceIsUnavailable(t *testing.T) {
 		t.Errorf("with the service back: %+v", got)
 	}
 }
+
+func TestUmaskAppliesToItsScriptAlone(t *testing.T) {
+	local := newExec(t)
+	serveScripts(t, scriptSocket(t))
+	for name, r := range map[string]*Executor{"a child": local, "the service": newExec(t)} {
+		maskOf := func(u Umask) string {
+			c := ownScript(t, "umask")
+			c.Policy.Umask = u
+			return strings.TrimSpace(r.Run(t.Context(), c).Output)
+		}
+		inherited := maskOf(Umask{})
+		for want, u := range map[string]Umask{"0177": {Bits: 0o177, Set: true}, "0000": {Set: true}} {
+			if got, next := maskOf(u), maskOf(Umask{}); got != want || next != inherited {
+				t.Errorf("%s: the script has the mask %s, and the next one %s; want %s and %s", name, got, next, want, inherited)
+			}
+		}
+	}
+}

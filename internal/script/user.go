@@ -123,13 +123,26 @@ func daemonIdentity() Identity {
 	return own
 }
 
+// withoutNames keeps an unknown user or group out of an error. After a hook's command that lacks its quotes, those
+// words are arguments, such as a password.
+func withoutNames(err error) error {
+	switch {
+	case errors.Is(err, ErrNeedsGroup):
+		return fmt.Errorf("its user is %w", ErrNeedsGroup)
+	case isUnlisted(err):
+		return errors.New("its user or group does not exist")
+	}
+	return err
+}
+
 // Identity returns the identity that a script runs as: its own user and group, else script_user,
 // else keepalived_script if that user exists, else the daemon's user. Under enable_script_security
 // a script does not fall back to root.
 func (p Policy) Identity(userName, groupName string) (Identity, error) {
 	switch {
 	case userName != "":
-		return LookupIdentity(userName, groupName)
+		id, err := LookupIdentity(userName, groupName)
+		return id, withoutNames(err)
 	case p.User != "":
 		return LookupIdentity(p.User, p.Group)
 	}

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // Booted reports whether systemd manages this machine (sd_booted(3)).
@@ -57,6 +58,7 @@ func Run(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, how.program, args...)
 	// Some versions report their exit status there, which systemd would log as a stranger's message.
 	cmd.Env = slices.DeleteFunc(slices.Clone(how.env), func(v string) bool { return strings.HasPrefix(v, "NOTIFY_SOCKET=") })
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // ctx decides whether Ctrl-C ends it
 	out, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return "", fmt.Errorf("systemctl %s: %w: %s", args[0], err, bytes.TrimSpace(exit.Stderr))
