@@ -102,7 +102,7 @@ func (n *Node) handleJoin(ctx context.Context, req JoinRequest) (any, error) {
 
 func joinCommand(req JoinRequest, trusted bool) state.JoinCommand {
 	return state.JoinCommand{
-		Node:    state.NodeRecord{ID: req.NodeID, Name: req.Name, Address: req.Address, Witness: req.Witness},
+		Node:    state.NodeRecord{ID: req.NodeID, Name: req.Name, Address: req.Address, Witness: req.Witness, Drained: req.Drained},
 		TokenID: req.TokenID, Trusted: trusted, Level: req.Level,
 	}
 }

@@ -76,6 +76,8 @@ type JoinRequest struct {
 	Proof   string `json:"proof,omitempty"`
 	// Replace removes an unresponsive member with the same name.
 	Replace bool `json:"replace,omitempty"`
+	// Drained admits the node in that state.
+	Drained bool `json:"drained,omitempty"`
 	// Clock is the joining node's wall clock.
 	Clock time.Time `json:"clock"`
 	// Level is the feature level that the node supports. 0 means the first level.

@@ -146,6 +146,8 @@ package group
 //	two stand-ins stay                         lan.TestWhenAnOwnerYields
 //	stand-in supports its peer's lease         TestStandInPromisesNothing, TestRepliesOfAStandInDoNotExtendALease
 //	routed leader yields to a cut-off standby  tiebreak.TestRoutedPair (a needless move)
+//	routed heal drops the clients' writes      tiebreak.TestNodeThatClientsReachedStaysAfterASplit
+//	routed takeover without listening          tiebreak.TestRoutedNodeListensBeforeItTakesOver
 //	two routed owners stay                     tiebreak.TestRoutedPair
 //	gate outlasts the marks                    TestDeposedLeaderIsAStandInUntilItsGateShuts
 //	hand-over while standing in                TestReleaseEndsTheLeaseFromTheLAN

@@ -41,7 +41,7 @@ groups:
 
       - alert: RaftvipNoLeader
         # A stand-in of a pair serves without a leader.
-        expr: max by (job) (raftvip_cluster_has_leader) == 0 unless (max by (job) (raftvip_group_owner) == 1 and count by (job) (raftvip_tiebreak_ready{mode=~"lan|cloud"}))
+        expr: max by (job) (raftvip_cluster_has_leader) == 0 unless (max by (job) (raftvip_group_owner) == 1 and count by (job) (raftvip_tiebreak_ready{mode=~"lan|cloud|routed"}))
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -54,10 +54,10 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} nodes own group {{ $labels.group }}"
-          description: This must never happen. Run "raftvip doctor" on each node, and check that the Prometheus job covers only one cluster.
+          description: The nodes of a pair cannot hear each other, as in a split under tiebreak routed; repair that link. Otherwise run "raftvip doctor" on each node, and check that the Prometheus job covers only one cluster.
 
       - alert: RaftvipTiebreakNotReady
-        expr: min by (job) (raftvip_tiebreak_ready{mode=~"lan|cloud|register"}) == 0 unless on (job) job_member:raftvip_maintenance:excused
+        expr: min by (job) (raftvip_tiebreak_ready{mode=~"lan|cloud|routed|register"}) == 0 unless on (job) job_member:raftvip_maintenance:excused
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -289,6 +289,17 @@ tests:
         eval_time: 5m
         exp_samples: [{labels: '{alertname="RaftvipQuorumNearlyLost"}', value: 1}]
 
+  - name: a node of a routed pair stands in
+    interval: 15s
+    input_series:
+      - {series: 'raftvip_cluster_has_leader{job="lb", instance="b"}', values: '0x40'}
+      - {series: 'raftvip_group_owner{job="lb", instance="b", group="default"}', values: '1x40'}
+      - {series: 'raftvip_tiebreak_ready{job="lb", instance="b", mode="routed"}', values: '0x40'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{alertname="RaftvipTiebreakNotReady"}', value: 1}]
+
   - name: a node of a pair stands in
     interval: 15s
     input_series:

@@ -89,7 +89,7 @@ func (a *Announcers) kindOf(file *config.Config, by config.Announcer, instance s
 		k.settings = [2]any{by.Driver.Argv, file.Global}
 		k.open = func() Driver {
 			p := a.process(title(by), k.Timeout, message.Settings{}, func() (script.Command, error) {
-				return script.Command{Argv: by.Driver.Argv, User: by.Driver.User, Group: by.Driver.Group, Policy: file.Global.ScriptPolicy()}, nil
+				return script.Command{Argv: by.Driver.Argv, User: by.Driver.User, Group: by.Driver.Group, Policy: file.Global.DriverPolicy()}, nil
 			})
 			p.maySingle = true
 			return p

@@ -94,7 +94,7 @@ type AwayPeer struct {
 	Unreplaced bool `json:"unreplaced,omitempty"`
 	// Unconfirmed is true if this node has taken over, but the cloud's API still lists the addresses on another machine.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
-	// MayServe is true if this owner cannot reach the cloud's API either, so that it would not notice a takeover.
+	// MayServe is true if this node would not notice that its peer serves: under tiebreak routed, or as an owner that cannot reach the cloud's API either.
 	MayServe bool `json:"may_serve,omitempty"`
 }
 

@@ -425,6 +425,8 @@ type Config struct {
 	Migrated bool `json:"-"`
 	// Migrating is true between the steps of "raftvip migrate", while the node speaks VRRP.
 	Migrating bool `json:"migrating,omitempty"`
+	// Passive is true while a keepalived on this machine has the instances, in the middle of a migration or its undoing.
+	Passive bool `json:"passive,omitempty"`
 	// Unbalanced describes virtual_server blocks that no keepalived on this machine runs.
 	Unbalanced string `json:"unbalanced,omitempty"`
 }

@@ -22,6 +22,8 @@ type VirtualRouter struct {
 	// router takes the place of the last. Both are for the hooks.
 	Period     uint64 `json:"-"`
 	Continuing bool   `json:"-"`
+	// Inherited is set while this node continues the mastership of a keepalived on its machine. It is for the history.
+	Inherited bool `json:"-"`
 	// MasterDown is the longest silence of LastMaster before this node takes over. It is for the history.
 	MasterDown time.Duration `json:"-"`
 	// Preempting is set while LastMaster still serves with a lower priority, which a backup does not take for its Master.

@@ -31,6 +31,8 @@ type Config struct {
 	Logger *slog.Logger
 	// Changed is notified when the report has changed. It may be nil.
 	Changed *wait.Signal
+	// KeepsFiles skips init_file for the files of Config, because a running keepalived has applied it.
+	KeepsFiles bool
 	// Ran, if not nil, is called for each script run whose result counts. It must not block.
 	Ran func(script string, ok bool, took time.Duration)
 }
@@ -43,6 +45,8 @@ type Checks struct {
 	runner    runner
 	ran       func(script string, ok bool, took time.Duration)
 	excuses   excuses
+	// kept is the configuration whose tracked files are not initialised, or nil.
+	kept *config.Config
 
 	changed   *wait.Signal
 	reloaded  chan struct{} // a token: the configuration has changed
@@ -77,6 +81,9 @@ func New(c Config) *Checks {
 		awaited:   time.Now().Round(0),
 		scripts:   make(map[string]status),
 		trackers:  make(map[tracker]status),
+	}
+	if c.KeepsFiles {
+		k.kept = k.config
 	}
 	k.settle = time.NewTimer(0)
 	k.settle.Stop()

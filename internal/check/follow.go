@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"reflect"
+	"slices"
 	"sync"
 
 	"github.com/raftvip/raftvip/internal/config"
@@ -73,7 +74,7 @@ func (f *followers) set(ctx context.Context, used map[tracker]any) {
 			case config.Process:
 				followProcess(fctx, &block, f.checks.processes, f.checks.log, publish)
 			case config.File:
-				if block.Init && !begun {
+				if block.Init && !begun && !f.checks.keeps(block.Name) {
 					initFile(&block, f.checks.log)
 				}
 				followFile(fctx, &block, f.checks.log, publish)
@@ -88,6 +89,11 @@ func (f *followers) stop() {
 		running.stop()
 	}
 	f.wg.Wait()
+}
+
+// keeps reports whether another program has initialised a tracked file.
+func (k *Checks) keeps(name string) bool {
+	return k.kept != nil && slices.ContainsFunc(k.kept.TrackedFiles, func(f *config.File) bool { return f.Name == name })
 }
 
 // reported says whether the tracker has a state, from before a reload.

@@ -72,6 +72,8 @@ type nodeFlags struct {
 	now             bool
 	// untested makes join skip the test of connections to this node.
 	untested bool
+	// drained makes join ask to be admitted in that state.
+	drained bool
 }
 
 func (n *nodeFlags) register(c *cobra.Command) {
@@ -453,7 +455,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	}
 	var got, tested cluster.JoinAnswer
 	var secret pki.Secret
-	req := cluster.JoinRequest{NodeID: id.NodeID, Name: id.Name, Witness: id.Witness, Replace: replace}
+	req := cluster.JoinRequest{NodeID: id.NodeID, Name: id.Name, Witness: id.Witness, Replace: replace, Drained: n.drained}
 	send := func(own string, testOnly bool) error {
 		return waitOut(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context) (err error) {
 			req.Address, req.Clock, req.TestOnly = own, time.Now(), testOnly

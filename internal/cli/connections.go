@@ -53,6 +53,9 @@ func drainAndWait(cmd *cobra.Command, g *globals, in api.DrainRequest) error {
 	if err := ask(cmd, g, api.PathDrain, in, &out.Done); err != nil {
 		return err
 	}
+	if err := awaitMasterHooks(cmd, g, in); err != nil {
+		return err
+	}
 	after, err := awaitDrained(cmd, g, of)
 	if err != nil {
 		return err

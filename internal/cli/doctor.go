@@ -14,10 +14,12 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/daemon"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/advertise"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/node/datafiles"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/server"
 )
@@ -100,6 +102,7 @@ func examine(ctx context.Context, talk io.Writer, g *globals, members []string) 
 	case errors.Is(err, api.ErrNoDaemon):
 		finding.Seen = "no daemon is running here: only this node and its connections to the others were checked"
 		finding.Do = "start it (systemctl enable --now raftvip, or raftvip run) and run doctor again"
+		finding = withDamage(finding, g.settings().Raft().DataDir)
 	case errors.Is(err, api.ErrNoAnswer):
 		finding.Result, finding.Seen = doctor.Fail, "the daemon does not answer: only this node and its connections to the others were checked"
 		finding.Do = "the daemon is frozen or short of CPU; check it with ps, or restart it"
@@ -113,11 +116,26 @@ func examine(ctx context.Context, talk io.Writer, g *globals, members []string) 
 		r, err = examineAlone(ctx, g.settings(), members, finding)
 		return err
 	})
+	if errors.Is(err, store.ErrDamaged) && finding.Result == doctor.Fail { // all other checks need the node's identity
+		r, err = doctor.Report{API: api.Version, Members: []string{}, Transport: doctor.TransportUnknown}, nil
+		r.Add(finding)
+	}
 	if alone && st.Phase == "" {
 		verdict.Complete(&st, time.Now())
 		server.AddProblems(&r, st)
 	}
 	return r, err
+}
+
+// withDamage replaces the finding about a stopped daemon if its data directory is damaged.
+func withDamage(f doctor.Finding, dataDir string) doctor.Finding {
+	switch damage, err := datafiles.Examine(dataDir); {
+	case damage != nil:
+		f.Result, f.Seen, f.Do = doctor.Fail, "the daemon cannot start: "+damage.Error(), api.HintOf(daemon.DamageHint(damage))
+	case err != nil:
+		f.Seen += "; the data directory was not checked: " + err.Error()
+	}
+	return f
 }
 
 // examineAlone looks at what can be seen without a daemon. finding says what is wrong with

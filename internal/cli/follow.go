@@ -11,6 +11,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/clientpath"
 	"github.com/raftvip/raftvip/internal/node/service"
@@ -72,10 +73,10 @@ func (f *followFlags) try(ctx context.Context, m service.Manager, file *config.C
 	}
 	check, require := service.TryURLs(ctx, m, f.settings)
 	if check != "" {
-		warnings = append(warnings, fmt.Sprintf("check %s fails on %s (%s)", f.settings.Check, node, check))
+		warnings = append(warnings, fmt.Sprintf("check %s fails on %s (%s)", display.WithoutQuery(f.settings.Check), node, check))
 	}
 	if require != "" {
-		warnings = append(warnings, fmt.Sprintf("%s fails on %s (%s); the addresses are not served until it passes on a node", f.settings.Require, node, require))
+		warnings = append(warnings, fmt.Sprintf("%s fails on %s (%s); the addresses are not served until it passes on a node", display.WithoutQuery(f.settings.Require), node, require))
 	}
 	return warnings, nil
 }

@@ -111,6 +111,7 @@ func (o operator) forge(m *dt.Machine, from, to string) {
 		o.must(store.GetLog(i, &entry))
 		if entry.Type == raft.LogCommand {
 			entry.Data = []byte(strings.ReplaceAll(string(entry.Data), from, to))
+			entry.Extensions = nil // the checksum would show the forgery
 			o.must(store.StoreLog(&entry))
 		}
 	}

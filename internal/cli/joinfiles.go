@@ -26,7 +26,9 @@ func offerKeepalivedFile(root fs.FS, c *config.Config, starts bool) string {
 	}
 	for _, path := range keepalivedFiles {
 		if info, err := fs.Stat(root, path[1:]); err == nil && info.Size() > 0 {
-			return fmt.Sprintf("note: raftvip does not run the checks and hooks in %s\nhint: to use that file, in a root shell, run: echo include %[1]s >>%s%s\n", path, own, reload)
+			return fmt.Sprintf("note: raftvip does not run the checks and hooks in %s\n"+
+				`hint: if the cluster has come from "raftvip migrate", copy the files that "raftvip token create" has listed to the same paths here; `+
+				"otherwise, to use that file, in a root shell, run: echo include %[1]s >>%s%s\n", path, own, reload)
 		}
 	}
 	return ""
@@ -37,6 +39,6 @@ func filesToCopy(files []string) string {
 	if len(files) == 0 {
 		return ""
 	}
-	return "Checks, hooks and routes are not replicated. First copy these files to the new node, and adapt its priority:\n\n    " +
+	return "Checks, hooks and routes are not replicated. First copy these files to the same paths on the new node, and adapt its priority:\n\n    " +
 		strings.Join(files, "\n    ") + "\n\n"
 }

@@ -24,8 +24,9 @@ func migrateCommand(g *globals) *cobra.Command {
 		Use:   "migrate [HOST[:PORT] --token-file FILE]",
 		Short: "Replace a running keepalived, or bring it back",
 		Long: `Replace the running keepalived, or HAProxy Enterprise's VRRP module, while clients use
-the addresses. Run "raftvip migrate" on the backup first. It prints the command for the
-master. raftvip reads keepalived's file where it is, and changes none of your files.
+the addresses. No address moves, and no hook runs; --dry-run says if a site needs a move.
+Run "raftvip migrate" on the backup first. It prints the command for the master. raftvip
+reads keepalived's file where it is, and changes none of your files.
 
 With three or more machines, add --keep-vrrp on all but the last one. Without it, the
 command keeps VRRP on if it finds a further keepalived, and prints the line for that one.
@@ -61,13 +62,13 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 			// The operator's ssh session may use an address that is about to move.
 			signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
 			m := newMigration(cmd, g, &n, o)
-			if undo {
-				return m.Undo(cmd.Context())
-			}
 			// After the first signal the command restores a safe state. The second one ends it.
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 			defer stop()
 			context.AfterFunc(ctx, stop)
+			if undo {
+				return m.Undo(ctx)
+			}
 			err = m.Run(ctx)
 			if madePair := m.Complete() && (o.Peer != "" || o.Finish); madePair {
 				err = errors.Join(err, reportPair(ctx, g, m.Out, m.Progress, m.WantsRouted))
@@ -80,6 +81,7 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 	c.Flags().BoolVar(&undo, "undo", false, "leave the cluster, and start keepalived again")
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would change, and change nothing")
 	c.Flags().BoolVar(&o.Force, "force", false, "go on even if clients will notice a gap, or the pair loses its failover")
+	c.Flags().BoolVar(&o.AllowMove, "allow-move", false, "go on if the addresses must move, although a hook may then promote a database")
 	c.Flags().BoolVar(&o.KeepName, "keep-name", false, "make the old service's name a second name of raftvip.service")
 	c.Flags().BoolVar(&o.KeepVRRP, "keep-vrrp", false, "go on speaking VRRP, because a further machine still runs keepalived")
 	c.Flags().BoolVar(&o.Finish, "finish", false, "turn VRRP off, because no other machine runs keepalived any more")
@@ -88,10 +90,10 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 
 func newMigration(cmd *cobra.Command, g *globals, n *nodeFlags, o migrate.Options) *migrate.Migration {
 	g.stage = config.StageBeside
-	return &migrate.Migration{
+	m := &migrate.Migration{
 		Options: o, Host: migrate.ThisHost(), Out: cmd.OutOrStdout(), Progress: cmd.ErrOrStderr(), Systemctl: systemctl.Run,
 		Call: func(ctx context.Context, path string, in, out any) error { return g.client().Call(ctx, path, in, out) },
-		Enrol: func(ctx context.Context, token string) error {
+		Enrol: func(ctx context.Context, token string, drained bool) error {
 			if err := installMissingUnits(ctx, cmd.ErrOrStderr()); err != nil {
 				return err
 			}
@@ -100,10 +102,16 @@ func newMigration(cmd *cobra.Command, g *globals, n *nodeFlags, o migrate.Option
 			quiet.SetContext(ctx)
 			quiet.SetOut(io.Discard)
 			if o.Peer != "" {
+				n.drained = drained
 				return join(quiet, g, n, o.Peer, tokenFlags{text: token}, false, false)
 			}
 			quiet.SetErr(io.Discard)
 			return initCluster(quiet, g, n, nil, new(followFlags), false, time.Second, 1) // its token is never shown
 		},
 	}
+	m.ChooseTiebreak = func(ctx context.Context) error {
+		_, _, err := chooseTiebreak(ctx, g, m.Out, m.Progress, m.WantsRouted)
+		return err
+	}
+	return m
 }

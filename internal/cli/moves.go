@@ -152,7 +152,7 @@ func setDrain(g *globals, drained bool, use, short string) *cobra.Command {
 	if drained {
 		forceSilence(c, &in.Force)
 		drainLimitFlag(c, &in.DrainConnections)
-		c.Flags().BoolVar(&waits, "wait", false, "return only when the node's connections have finished or are reset")
+		c.Flags().BoolVar(&waits, "wait", false, "return only when the node's connections have finished or are reset, and under tiebreak routed when the new owner's master hook has ended")
 	}
 	g.jsonFlag(c)
 	return c

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -23,28 +24,39 @@ its test (docs/pair.md). "raftvip status" shows the result.`
 // pairWithin limits how long join waits for a new pair to choose its tie-breaker. A LAN must fail its test three times.
 const pairWithin = time.Minute
 
-// reportPair says which tie-breaker the pair of a running daemon has, and ends with the verdict of status.
-// If wantsRouted gives a reason, it sets routed
-// first. No daemon does that, because the guarantee is weaker.
+// chooseTiebreak waits for the tie-breaker of a running daemon's pair, and returns nil if that has none in time. If
+// wantsRouted gives a reason, it sets routed. No daemon does that, because the guarantee is weaker.
+func chooseTiebreak(ctx context.Context, g *globals, out, talk io.Writer, wantsRouted func(api.Tiebreak) (why string)) (_ *api.Tiebreak, isPair bool, _ error) {
+	t, isPair := awaitTiebreak(ctx, g, talk)
+	if isPair && ctx.Err() != nil {
+		return nil, true, api.WithHint(errors.New("interrupted before the pair had a tie-breaker, so it may have no failover"),
+			`repeat this command to continue; "raftvip tiebreak show" says what the pair has`)
+	}
+	if t == nil || wantsRouted(*t) == "" {
+		return t, isPair, nil
+	}
+	fmt.Fprintf(talk, "setting tiebreak routed, because %s ...\n", wantsRouted(*t))
+	t = new(api.Tiebreak)
+	if err := g.client().Call(ctx, api.PathTiebreakSet, api.TiebreakRequest{Setting: string(state.TiebreakRouted)}, t); err != nil {
+		return nil, true, api.WithHint(fmt.Errorf("the pair has no failover yet: %w", err), "fix that, and run: raftvip tiebreak set routed")
+	}
+	fmt.Fprintln(out, "The pair fails over as keepalived does: a silent peer counts as dead, so a network split has two owners.\n"+
+		"A database needs a register on a third machine, which rules that out: raftvip tiebreak set ssh://USER@HOST (docs/registers.md)\n"+
+		"If the nodes are meant to share a LAN with an address on it, repair that, and run: raftvip tiebreak set lan")
+	return t, true, nil
+}
+
+// reportPair is chooseTiebreak. It then says which tie-breaker the pair has, and ends with the verdict of status.
 func reportPair(ctx context.Context, g *globals, out, talk io.Writer, wantsRouted func(api.Tiebreak) (why string)) error {
-	fmt.Fprintln(talk, "waiting for the two nodes to test their tie-breaker; without a common LAN, that takes 20 s ...")
-	t, isPair := awaitTiebreak(ctx, g)
+	t, isPair, err := chooseTiebreak(ctx, g, out, talk, wantsRouted)
 	switch {
+	case err != nil:
+		return err
 	case !isPair:
 		return reportVerdict(ctx, g, out)
 	case t == nil:
 		fmt.Fprintln(out, newPair)
 		return nil
-	}
-	if why := wantsRouted(*t); why != "" {
-		fmt.Fprintf(talk, "setting tiebreak routed, because %s ...\n", why)
-		t = new(api.Tiebreak)
-		if err := g.client().Call(ctx, api.PathTiebreakSet, api.TiebreakRequest{Setting: string(state.TiebreakRouted)}, t); err != nil {
-			return api.WithHint(fmt.Errorf("the pair has no failover yet: %w", err), "fix that, and run: raftvip tiebreak set routed")
-		}
-		fmt.Fprintln(out, "The pair fails over as keepalived does: a silent peer counts as dead, so a network split has two owners.\n"+
-			"A database needs a register on a third machine, which rules that out: raftvip tiebreak set ssh://USER@HOST (docs/registers.md)\n"+
-			"If the nodes are meant to share a LAN with an address on it, repair that, and run: raftvip tiebreak set lan")
 	}
 	st, err := awaitHealth(ctx, g, settlesWithin)
 	if err != nil {
@@ -102,16 +114,19 @@ func verdictText(st api.Status) string {
 }
 
 // awaitTiebreak returns nil if the pair has not chosen its tie-breaker in time.
-func awaitTiebreak(ctx context.Context, g *globals) (_ *api.Tiebreak, isPair bool) {
+func awaitTiebreak(ctx context.Context, g *globals, talk io.Writer) (_ *api.Tiebreak, isPair bool) {
 	ctx, cancel := context.WithTimeout(ctx, pairWithin)
 	defer cancel()
-	for wait.Sleep(ctx, 100*time.Millisecond) == nil {
+	for first := true; wait.Sleep(ctx, 100*time.Millisecond) == nil; first = false {
 		switch st, err := g.status(ctx); {
 		case err != nil: // the daemon may still be starting
 		case len(st.Nodes) > 2:
 			return nil, false
 		case st.Tiebreak != nil && !st.Tiebreak.Pending:
 			return st.Tiebreak, true
+		}
+		if first {
+			fmt.Fprintln(talk, "waiting for the two nodes to test their tie-breaker; without a common LAN, that takes 20 s ...")
 		}
 	}
 	return nil, true

@@ -95,16 +95,20 @@ func runOnce(ctx context.Context, g *globals, o runOptions, log *slog.Logger, hu
 	if err != nil {
 		return false, err
 	}
-	if o.pidFile == "" && (systemd.Socket{}).Listens() {
-		o.pidFile = migrate.InheritedPIDFile(os.DirFS("/"))
+	// "raftvip migrate" can pass keepalived's file to a running daemon.
+	pidFile := func() string {
+		if o.pidFile == "" && (systemd.Socket{}).Listens() {
+			return migrate.InheritedPIDFile(os.DirFS("/"))
+		}
+		return o.pidFile
 	}
-	if o.pidFile != "" {
+	defer func() { removePID(pidFile()) }()
+	if path := pidFile(); path != "" {
 		// The daemon has its data directory to itself from here on, so that the file of one
 		// that runs is never overwritten.
-		if err := writePID(o.pidFile); err != nil {
-			log.Error("cannot write the PID file", "file", o.pidFile, "error", err)
+		if err := writePID(path); err != nil {
+			log.Error("cannot write the PID file", "file", path, "error", err)
 		}
-		defer os.Remove(o.pidFile)
 	}
 	reloads, stopReloads := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -130,6 +134,13 @@ func runOnce(ctx context.Context, g *globals, o runOptions, log *slog.Logger, hu
 	stopReloads()
 	<-done
 	return d.Again(), err
+}
+
+// removePID leaves a file that another process has written since, as keepalived does in "migrate --undo".
+func removePID(path string) {
+	if text, err := os.ReadFile(path); err == nil && string(text) == fmt.Sprintln(os.Getpid()) {
+		_ = os.Remove(path) // the next daemon replaces it
+	}
 }
 
 // writePID replaces the file as a whole: whoever reads it meanwhile gets a number.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
@@ -52,7 +53,8 @@ vrrp_sync_group group {
 }
 ` + dt.File(100, "track_script {\nargument\nvariable\n}", "authentication {\nauth_type PASS\nauth_pass HUSHpass\n}",
 	`notify_master "/missing/curl https://chat.example/HUSHmaster"`, `notify_deleted "/missing/hook HUSHdeleted"`,
-	`notify_stop "'/missing/a hook' 'HUSHquoted \"HUSHnested\"'"`, `notify /missing/hook --password=HUSHuser HUSHgroupname`)
+	`notify_stop "'/missing/a hook' 'HUSHquoted \"HUSHnested\"'"`, `notify /missing/hook --password=HUSHuser HUSHgroupname`,
+	"notify_backup /missing/demote HUSHadmin HUSHpassword", "notify_fault /missing/demote root HUSHsecondword")
 
 // bundle returns the uncompressed debug bundle of a machine, whose file is said to have that text.
 func (o operator) bundle(m *dt.Machine, text string) string {
@@ -133,5 +135,68 @@ func TestBundleOmitsTheQueryOfACheck(t *testing.T) {
 			t.Fatalf("the bundle has %q", found)
 		}
 		o.must(containsAll(bundle, `"http://127.0.0.1/ready?[omitted]"`))
+	})
+}
+
+// views returns what the commands and the port without a login show.
+func (o operator) views(m *dt.Machine) (commands, page map[string]string) {
+	commands, page = make(map[string]string), make(map[string]string)
+	for _, command := range []string{"status --verbose", "status --json", "history", "history --json", "doctor --all"} {
+		commands[command] = try(m, command).stdout
+	}
+	for _, path := range []string{"/v1/status", "/v1/history", "/metrics", "/owner/default"} {
+		_, page[path] = m.GetPage(path)
+	}
+	return commands, page
+}
+
+func (o operator) lackAll(views map[string]string, secret string) {
+	o.t.Helper()
+	for name, text := range views {
+		if found := regexp.MustCompile(`.{0,60}` + secret).FindString(text); text == "" || found != "" {
+			o.t.Errorf("%s has %d bytes, and shows %q", name, len(text), found)
+		}
+	}
+}
+
+const pageBlock = "raft {\nmetrics_listen 127.0.0.1:9650\n}\n"
+
+func TestQueryOfACheckShowsOnlyInTheSettings(t *testing.T) {
+	operate(t, func(o operator) {
+		m := o.Start(pageBlock + oneAddress)[0]
+		log := restartWithLog(m)
+		o.AwaitOwner(dt.VIP, m)
+		stored := state.Move{Group: state.DefaultGroup, From: m.Name, Reason: "check http://127.0.0.1/old?key=HUSHstored fails on n1"}
+		o.must(m.Node().Apply(o.t.Context(), state.Command{Move: &stored}))
+		o.run(m, "set --force --check http://127.0.0.1/ready?key=HUSHcheck --require http://localhost/primary?key=HUSHrequire")
+		time.Sleep(15 * time.Second)
+
+		commands, page := o.views(m)
+		commands["log"] = log.String()
+		o.lackAll(commands, "HUSH")
+		o.lackAll(page, "HUSH")
+		o.must(containsAll(commands["history"], "http://127.0.0.1/old?[omitted] fails on n1"))
+		o.must(containsAll(commands["status --json"], "http://127.0.0.1/ready?[omitted]", "http://localhost/primary?[omitted]"))
+		o.run(m, "set", "?key=HUSHcheck")
+	})
+}
+
+func TestOutputOfCommandsIsNotOnThePage(t *testing.T) {
+	fails := testutil.WriteFile(t, filepath.Join(t.TempDir(), "fails"), "#!/bin/sh\necho \"login: HUSH$1; refused\"\nexit 1\n", 0o700)
+	operate(t, func(o operator) {
+		hooked := pageBlock + dt.File(100, `notify_master "`+fails+` master"`, `notify_backup "`+fails+` backup"`)
+		all := o.Start(hooked, hooked)
+		o.AwaitOwner(dt.VIP, all[0])
+		_, err := all[0].Reload(pageBlock + "vrrp_script db {\nscript \"" + fails + " check\"\n}\n" + dt.File(100, "track_script {\ndb\n}"))
+		o.must(err)
+		o.AwaitOwner(dt.VIP, all[1])
+		time.Sleep(5 * time.Second)
+		for _, m := range all {
+			commands, page := o.views(m)
+			o.lackAll(page, "HUSH")
+			o.must(containsAll(page["/v1/status"], "failed (exited with status 1) on the owner n2", "script db failed (exited with status 1)"))
+			o.must(containsAll(commands["status --json"], "HUSHmaster", "HUSHcheck"))
+			o.must(containsAll(commands["history"], "HUSHcheck"))
+		}
 	})
 }

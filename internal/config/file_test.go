@@ -22,7 +22,7 @@ func TestTrackFileIsParsed(t *testing.T) {
 			continue
 		}
 		got := *c.TrackedFiles[0]
-		want.Pos, want.Name, want.Path = got.Pos, "f", "/run/f"
+		want.Pos, want.InitPos, want.Name, want.Path = got.Pos, got.InitPos, "f", "/run/f"
 		if got != want {
 			t.Errorf("%s: got %+v, want %+v", lines, got, want)
 		}

@@ -36,6 +36,7 @@ func (l *loader) globalDefs(n *syntax.Node) {
 	}
 	l.block = "global_defs"
 	l.statements(ctxGlobal, n.Block, globalKeywords(l.cfg, l.defaults, vrrp))
+	l.defaults.vrrp.StartupDelay, l.defaults.vrrp.DelayAfterBoot = l.cfg.Global.StartupDelay, l.cfg.Global.DelayAfterBoot
 }
 
 func (c *Config) showGlobalDefs(s *shower) {
@@ -71,11 +72,23 @@ func globalKeywords(c *Config, d *defaults, vrrp keywords) keywords {
 				g.GARP.MasterRepeat, g.GARP.MasterDelay = 1, 0
 			}
 		}},
-	}, g.GARP.keywords("vrrp_"), vrrp, cosmetic(slices.Concat(keywords{
+	}, g.GARP.keywords("vrrp_"), vrrp, g.delayKeywords(vrrp != nil), cosmetic(slices.Concat(keywords{
 		flag("smtp_alert", &d.mailAll).hidden(),
 		flag("smtp_alert_vrrp", &d.mailVRRP).hidden(),
 		flag("vrrp_notify_priority_changes", &d.priorities).hidden(),
 	}, c.Mail.keywords(), fifoKeywords(c, d), c.Startup.keywords("startup_script"), c.Shutdown.keywords("shutdown_script"))...))
+}
+
+// delayKeywords are tolerant in a file without VRRP, in which earlier releases ignored them.
+func (g *Global) delayKeywords(speaksVRRP bool) keywords {
+	startup := seconds("vrrp_startup_delay", &g.StartupDelay, "0", "4294")
+	if !speaksVRRP {
+		startup = startup.tolerant()
+	}
+	return keywords{
+		startup.shownIf(speaksVRRP || g.StartupDelay > 0),
+		seconds("vrrp_delay_after_boot", &g.DelayAfterBoot, "0", "4294").tolerant().shownIf(speaksVRRP || g.DelayAfterBoot > 0),
+	}
 }
 
 // keywords are those of an instance, or with the prefix vrrp_ those of global_defs.

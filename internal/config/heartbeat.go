@@ -2,7 +2,8 @@ package config
 
 import (
 	"cmp"
-	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config/syntax"
@@ -40,11 +41,34 @@ func (c *Config) HeartbeatLimit(low, high time.Duration) time.Duration {
 	return max(low, high)
 }
 
-// RoutedTimeout returns about how long keepalived waits for a silent master: three advertisements of the fastest instance.
-func (c *Config) RoutedTimeout() time.Duration {
+// downTimer reads down_timer_adverts where no VRRP is spoken, and reports whether keepalived would use the value.
+func (l *loader) downTimer(n *syntax.Node) bool {
+	adverts, err := strconv.Atoi(strings.Join(texts(n.Args()), " "))
+	if err != nil || adverts < 1 || adverts > 100 {
+		return false
+	}
+	if l.cfg.downTimers == nil {
+		l.cfg.downTimers = map[string]int{}
+	}
+	l.cfg.downTimers[l.block] = adverts
+	if !l.cfg.KeepsTimeout() {
+		l.notef(n.Pos, "%s: without VRRP it only sets the timeout under tiebreak routed", n.Keyword())
+	}
+	return true
+}
+
+// KeepalivedTimeout returns about how long keepalived waits for a silent master: the missed advertisements of the fastest instance.
+func (c *Config) KeepalivedTimeout() time.Duration {
 	if len(c.Instances) == 0 {
 		return 3 * time.Second
 	}
-	fastest := slices.MinFunc(c.Instances, func(a, b *Instance) int { return cmp.Compare(a.AdvertInt, b.AdvertInt) })
-	return min(3*fastest.AdvertInt, maxHeartbeat)
+	shortest := maxHeartbeat
+	for _, in := range c.Instances {
+		adverts := cmp.Or(c.downTimers["vrrp_instance "+in.Name], c.downTimers["global_defs"], 3)
+		if in.VRRP != nil {
+			adverts = in.VRRP.DownTimerAdverts
+		}
+		shortest = min(shortest, time.Duration(adverts)*in.AdvertInt)
+	}
+	return shortest
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config/syntax"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 // A Hook is a command that runs on an event, such as a state change.
@@ -228,12 +229,14 @@ func (l *loader) knownUser(user, group string) bool {
 // checkHook validates a hook like a check script, but reports problems as warnings. Hooks do not
 // affect ownership, so a missing hook must not prevent the node from starting.
 func (l *loader) checkHook(h *Hook) {
-	if h.User != "" && !l.knownUser(h.User, h.Group) {
-		l.warnf(h.Pos, "%s: no user %s; a user and a group, or UID GID, may follow the command, and a command with arguments must be in double quotes as a whole",
-			h.Keyword, shorten(strings.TrimSpace(h.User+" "+h.Group)))
+	if h.User != "" && !l.knownUser(h.User, h.Group) { // the words may be arguments, such as a password
+		l.warnf(h.Pos, "%s: the words after the command name no user or group; a user and a group, or UID GID, may follow the command, "+
+			"and a command with arguments must be in double quotes as a whole", h.Keyword)
 		return
 	}
-	l.warnIfGroupNeeded(h.Pos, h.Keyword+": user", h.User, h.Group)
+	if l.needsGroup(h.User, h.Group) {
+		l.warnf(h.Pos, "%s: the user is %v", h.Keyword, script.ErrNeedsGroup)
+	}
 	c := command{
 		keyword: h.Keyword, pos: h.Pos, argv: h.Argv, user: h.User,
 		refuse: func(format string, args ...any) {

@@ -127,7 +127,6 @@ var noEffectTable = map[context]map[string]string{
 			"vrrp_owner_ignore_adverts", "log_unknown_vrids", "disable_local_igmp", "v3_checksum_as_v2",
 			"vrrp_rx_bufs_policy", "vrrp_rx_bufs_multiplier"),
 		entry(noVRRPGarp, "vrrp_garp_lower_prio_delay", "vrrp_garp_lower_prio_repeat"),
-		entry("a node takes part as soon as its checks have reported", "vrrp_startup_delay", "vrrp_delay_after_boot"),
 		entry("FIFOs stay open on a reload, so their readers already have the states", "fifo_write_vrrp_states_on_reload"),
 		entry(alwaysChecked, "reload_check_config"),
 		entry("reloads are started by raftvip reload or SIGHUP", "reload_time_file", "reload_repeat", "reload_file"),

@@ -191,6 +191,7 @@ func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []
 		}
 	}
 	l.cfg.Files = tree.Files
+	l.readMigration(tree.Main)
 
 	// global_defs has the defaults of other blocks wherever it stands, so it is read first.
 	var global, rest []*syntax.Node

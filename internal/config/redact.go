@@ -25,10 +25,22 @@ func (s setting) redacted() string {
 		if program := quotedWord.FindString(s.value); program != s.value {
 			return joinWords(program, omitted)
 		}
+	case s.command && isHookLine(s.key):
+		// The user and the group may be the arguments of a command that lacks its quotes.
+		command := quotedWord.FindString(s.value)
+		if command != s.value {
+			return joinWords(withoutArguments(command), omitted)
+		}
+		return withoutArguments(command)
 	case s.command, strings.Contains(joinWords(s.key, s.value), "announce exec "):
 		return quotedWord.ReplaceAllStringFunc(s.value, withoutArguments)
 	}
 	return s.value
+}
+
+// isHookLine reports whether a keyword is followed by a hook's command. That of a FIFO itself has a path.
+func isHookLine(key string) bool {
+	return strings.HasSuffix(key, "_script") || strings.HasPrefix(key, "notify") && key != "notify_fifo"
 }
 
 // withoutArguments shortens a result of quoteCommand.

@@ -78,7 +78,7 @@ func (l *loader) resolveRegister() {
 	}
 	for _, c := range r.written {
 		l.checkDriver(c.Hook)
-		r.Commands[c.Name] = script.Command{Argv: c.Argv, User: c.User, Group: c.Group, Policy: l.cfg.Global.ScriptPolicy()}
+		r.Commands[c.Name] = script.Command{Argv: c.Argv, User: c.User, Group: c.Group, Policy: l.cfg.Global.DriverPolicy()}
 	}
 	if r.Driver != "" {
 		// The driver starts without the check that a script gets, so a refusal must be an error.

@@ -98,10 +98,18 @@ func (l *loader) onlyForVRRP() {
 		if in.InitialState == "MASTER" {
 			once(in, "state", "state %s: priorities and checks choose the owner, as they do in keepalived after start-up", in.InitialState)
 		}
+		if l.cfg.KeepsTimeout() {
+			continue
+		}
 		// Master_Down_Interval (RFC 9568, 6.1), of three missed advertisements and a skew.
 		down := in.AdvertInt*3 + in.AdvertInt*time.Duration(256-in.Priority)/256
 		once(in, "advert_int", "advert_int %s: without VRRP it only delays preemption; a failure is noticed after heartbeat_timeout, which is %s except under tiebreak routed; to match keepalived's delay, write heartbeat_timeout %ss",
 			formatSeconds(in.AdvertInt), l.cfg.Raft.HeartbeatTimeout, formatSeconds(min(down.Round(100*time.Millisecond), maxHeartbeat)))
+	}
+	for _, keyword := range []string{"vrrp_startup_delay", "vrrp_delay_after_boot"} {
+		if pos, ok := l.cfg.Written["global_defs/"+keyword]; ok && !l.speaksVRRP {
+			l.notef(pos, "%s: without VRRP it delays a takeover only under tiebreak routed", keyword)
+		}
 	}
 	if pos, ok := l.cfg.Written["global_defs/vrrp_version"]; ok && len(l.instances) > 0 && !slices.ContainsFunc(l.instances, func(in *instanceBlock) bool { return in.vrrp != nil }) {
 		l.notef(pos, "%s", noEffectMessage("vrrp_version", onlyVRRP))

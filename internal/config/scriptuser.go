@@ -8,8 +8,12 @@ import (
 // warnIfGroupNeeded reports a numeric user that cannot run without a group. It only warns, because
 // older releases start with such a file.
 func (l *loader) warnIfGroupNeeded(pos syntax.Pos, keyword, user, group string) {
-	userAlone := user != "" && group == ""
-	if userAlone && l.opt.NeedsGroup != nil && l.opt.NeedsGroup(user) {
+	if l.needsGroup(user, group) {
 		l.warnf(pos, "%s %s: %v", keyword, shorten(user), script.ErrNeedsGroup)
 	}
+}
+
+func (l *loader) needsGroup(user, group string) bool {
+	userAlone := user != "" && group == ""
+	return userAlone && l.opt.NeedsGroup != nil && l.opt.NeedsGroup(user)
 }

@@ -108,7 +108,13 @@ func (l *loader) runsAsRoot(c command) (root, ok bool) {
 
 // ScriptPolicy returns the settings that apply to every script and hook.
 func (g Global) ScriptPolicy() script.Policy {
-	return script.Policy{User: g.ScriptUser, Group: g.ScriptGroup, Secure: g.EnableScriptSecurity}
+	return script.Policy{User: g.ScriptUser, Group: g.ScriptGroup, Secure: g.EnableScriptSecurity, Umask: g.Umask}
+}
+
+// DriverPolicy is ScriptPolicy for announcers and registers, which keepalived has never run.
+func (g Global) DriverPolicy() script.Policy {
+	g.Umask = script.Umask{}
+	return g.ScriptPolicy()
 }
 
 // files is the file system of the machine that the file is checked for.

@@ -15,6 +15,10 @@ const (
 	StageTakeOver Stage = "take-over"
 	// StageHandBack is StageBeside, and lets keepalived preempt.
 	StageHandBack Stage = "hand-back"
+	// StageExpect prepares for the start of a keepalived on the same machine, and StageLeft leaves the instances to it.
+	// No file is read at these stages.
+	StageExpect Stage = "expect"
+	StageLeft   Stage = "left"
 )
 
 // SpeaksVRRP reports whether the stage turns VRRP on.

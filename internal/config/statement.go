@@ -79,6 +79,13 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known keywords) {
 		l.cfg.VirtualServers = append(l.cfg.VirtualServers, n.Pos)
 	}
 	if reason, ok := noEffect(ctx, keyword); ok {
+		switch {
+		case keyword == "umask" && l.cfg.Migration != nil:
+			l.umask(n)
+			return
+		case strings.HasSuffix(keyword, "down_timer_adverts") && l.downTimer(n):
+			return
+		}
 		if speaksVRRP := known.has("v3_checksum_as_v2"); speaksVRRP { // global_defs and instances both have it then
 			reason = cmp.Or(noEffectWithVRRP[keyword], reason)
 		}

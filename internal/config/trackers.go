@@ -113,7 +113,7 @@ func (f *File) keywords() keywords {
 
 // readInit reads init_file [VALUE] [overwrite].
 func (f *File) readInit(l *loader, n *syntax.Node) {
-	f.Init, f.InitValue, f.Overwrite = true, 0, false
+	f.Init, f.InitValue, f.Overwrite, f.InitPos = true, 0, false, n.Pos
 	args := n.Args()
 	if len(args) > 0 && args[0].Text != "overwrite" {
 		if v, ok := l.integerWord(n.Pos, "init_file", args[0].Text, -1<<31, 1<<31-1); ok {

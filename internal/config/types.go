@@ -7,6 +7,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/config/syntax"
 	"github.com/raftvip/raftvip/internal/iproute"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/vipaddr"
 )
 
@@ -80,8 +81,12 @@ type Config struct {
 	Modifiable []Pos
 	// Stage is Options.Stage.
 	Stage Stage
+	// Migration is nil unless migrate has written the main file.
+	Migration *Migration
 
-	cluster fromCluster // set by Under
+	// downTimers has down_timer_adverts by block, where no VRRP is spoken.
+	downTimers map[string]int
+	cluster    fromCluster // set by Under
 }
 
 // Global holds what is used of the global_defs block.
@@ -94,6 +99,8 @@ type Global struct {
 	ScriptGroup string
 	// EnableScriptSecurity refuses scripts that run as root and that another user could modify.
 	EnableScriptSecurity bool
+	// Umask is that of scripts. It is set only on a migrated site.
+	Umask script.Umask
 	// DefaultInterface is used where an instance names none. Default eth0.
 	DefaultInterface string
 	// DynamicInterfaces permits interfaces that do not exist yet.
@@ -105,6 +112,8 @@ type Global struct {
 	// VMACPrefix and VMACAddrPrefix begin the names of interfaces with a virtual MAC address,
 	// of instances and of address lines; 1 to 9 bytes. Default vrrp.
 	VMACPrefix, VMACAddrPrefix string
+	// StartupDelay and DelayAfterBoot are those of VRRP. They also delay a takeover under tiebreak routed.
+	StartupDelay, DelayAfterBoot time.Duration
 	// GARP is the default announcement schedule of the instances.
 	GARP GARP
 }
@@ -196,6 +205,7 @@ type File struct {
 	Init      bool
 	InitValue int
 	Overwrite bool
+	InitPos   Pos
 }
 
 // An InterfaceDelay is a line of interface_up_down_delays.

@@ -206,8 +206,6 @@ func (d *defaults) vrrpKeywords() keywords {
 		number("vrrp_down_timer_adverts", &v.DownTimerAdverts, 1, 100).hidden(),
 		seconds("vrrp_garp_lower_prio_delay", &v.LowerPrio.Delay, "0", "4294").hidden(),
 		number("vrrp_garp_lower_prio_repeat", &v.LowerPrio.Repeat, 0, 10000).hidden(),
-		seconds("vrrp_startup_delay", &v.StartupDelay, "0", "4294"),
-		seconds("vrrp_delay_after_boot", &v.DelayAfterBoot, "0", "4294").tolerant(),
 	}
 }
 

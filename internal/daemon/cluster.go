@@ -42,6 +42,9 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 		return fmt.Errorf("collect the metrics of Raft: %w", err)
 	}
 	d.runners = grouprunner.New(d.kernel, d.file, d.log)
+	if d.succession.awaited {
+		d.runners.BePassive(faultBeside)
+	}
 	d.runners.Deadlines, err = wait.NewDeadlines()
 	if err != nil {
 		return err
@@ -103,7 +106,7 @@ func (d *Daemon) openRunners(listen string) {
 		Announcers: d.observers.Announcers, Hooks: d.observers.Hooks.Activity, Inputs: &d.inputs, Snapshots: &d.snapshots,
 	}
 	if !d.kernel.Witness() {
-		d.kernel.Keep(d.memberAt, d.tiebreak.Crowding)
+		d.kernel.Keep(d.memberAt, d.tiebreak.Crowding, keepalivedReturns)
 		d.kernel.Hearing.Tell(func(int) { d.inputs.Notify() })
 		d.openServices()
 		parts.Services = d.services

@@ -46,23 +46,24 @@ type Daemon struct {
 	started  time.Time
 	initial  config.Raft // the raft block at the start
 
-	data      *store.DataDir
-	file      *configfile.File
-	kernel    *dataplane.Kernel
-	member    *member.Member // nil without a cluster
-	node      *cluster.Node  // member.Node, or nil
-	checks    *check.Checks
-	resolver  *placement.Resolver      // nil on a witness
-	runners   *grouprunner.Set         // nil without a cluster
-	plain     *vrrp.Plain              // nil on a witness
-	conflicts *server.ConflictDetector // nil on a witness
-	tiebreak  *tiebreak.Service        // nil without a cluster
-	observers *reporting.Observers
-	timings   reporting.Timings
-	server    *server.Server
-	socket    http.Handler
-	watch     *systemd.Watchdog
-	beside    beside
+	data       *store.DataDir
+	file       *configfile.File
+	kernel     *dataplane.Kernel
+	member     *member.Member // nil without a cluster
+	node       *cluster.Node  // member.Node, or nil
+	checks     *check.Checks
+	resolver   *placement.Resolver      // nil on a witness
+	runners    *grouprunner.Set         // nil without a cluster
+	plain      *vrrp.Plain              // nil on a witness
+	conflicts  *server.ConflictDetector // nil on a witness
+	tiebreak   *tiebreak.Service        // nil without a cluster
+	observers  *reporting.Observers
+	timings    reporting.Timings
+	server     *server.Server
+	socket     http.Handler
+	watch      *systemd.Watchdog
+	beside     beside
+	succession succession
 
 	connections *connections.Service // nil on a witness and without a cluster
 	knocker     *knock.Knocker       // likewise
@@ -160,12 +161,13 @@ func (d *Daemon) openKernel(guardKind string) (err error) {
 
 // openObservers builds the checks, hooks, announcers, routes, metrics and status page.
 func (d *Daemon) openObservers() {
-	d.checks = check.New(check.Config{Config: d.file.Config(), Links: d.env.Tracked, Logger: d.log, Ran: d.timings.CheckRan, Changed: &d.inputs})
+	d.checks = check.New(check.Config{Config: d.file.Config(), Links: d.env.Tracked, Logger: d.log, Ran: d.timings.CheckRan, Changed: &d.inputs, KeepsFiles: d.succession.awaited})
 	d.checks.Follow(d.file, &d.file.Applied)
 	d.observers = reporting.New(reporting.Config{
 		Log: d.log, File: d.file.Config, DataDir: d.data.Path(), Checks: d.checks, Node: d.node, Runners: d.runners, Timings: d.timings,
 		Routers: d.virtualRouters, Kernel: d.kernel.Routes, IsVirtual: d.isVirtual, Witness: d.kernel.Witness(), Service: d.env.Service,
 		Snapshots: &d.snapshots, Inputs: &d.inputs, OpenCloud: d.env.OpenCloud, RunHook: d.env.RunHook, Pair: d.tiebreak,
+		Passive: d.succession.awaited, KeepalivedReturns: keepalivedReturns,
 	})
 	if d.tiebreak != nil {
 		d.tiebreak.Observe(d.observers.Announcers, d.observers.HookProgress)

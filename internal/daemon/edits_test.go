@@ -162,6 +162,7 @@ func TestUpgradeOnlyReportsAnEditThatWasIgnoredBefore(t *testing.T) {
 		path := filepath.Join(m.Dir, "config.json")
 		stored, err := os.ReadFile(path)
 		testutil.Must(t, err)
+		stored = bytes.Replace(stored, []byte(`"checksum"`), []byte(`"unknown"`), 1) // that release wrote none
 		testutil.Must(t, os.WriteFile(path, bytes.ReplaceAll(stored, []byte(daemontest.VIP.String()), []byte(second.String())), 0o600))
 		restartWith(m, onlySecond(150))
 		wantEditNotInForce(t, m, "the cluster lacks")

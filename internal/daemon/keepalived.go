@@ -17,8 +17,11 @@ import (
 )
 
 // refuseRival keeps the daemon from starting beside a keepalived that has the same addresses. The
-// guard would silence them.
+// guard would silence them, unless the daemon is passive.
 func (d *Daemon) refuseRival(c *config.Config) error {
+	if passive, err := d.awaitsKeepalived(c); passive || err != nil {
+		return err
+	}
 	rival, doubt := keepalived.Rival(d.env.Machine.Keepalived(), placement.FileAddresses(c))
 	if rival != "" {
 		return errors.New(rival + "; take over with raftvip migrate, or stop and disable it")
@@ -45,7 +48,8 @@ func (d *Daemon) fileStatus() api.Config {
 	st, c, b := d.file.Status(), d.file.Config(), &d.beside
 	st.Migrated = configfile.Migrated(c)
 	st.Migrating = st.Migrated && c.Stage.SpeaksVRRP()
-	if d.kernel.Witness() {
+	st.Passive = d.succession.passive.Load()
+	if d.kernel.Witness() || st.Passive {
 		return st
 	}
 	b.mu.Lock()
@@ -95,7 +99,9 @@ func (d *Daemon) restage() error {
 	for id, n := range s.Nodes {
 		// A member that leaves loses its vote first, but it has reported.
 		reported := slices.ContainsFunc(d.node.Reports(), func(r cluster.SeenReport) bool { return r.NodeID == id })
-		joining = joining || !n.Witness && votes[id] != cluster.SuffrageVoter && !reported
+		// A machine that migrates in place joins drained, and keeps its addresses.
+		awaitsTakeover := !n.Witness && !n.Drained && !reported
+		joining = joining || awaitsTakeover && votes[id] != cluster.SuffrageVoter
 	}
 	stage := configfile.StageIn(s, c, joining && votes[d.node.Self().NodeID] == cluster.SuffrageVoter)
 	if stage == c.Stage {

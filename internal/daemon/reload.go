@@ -35,6 +35,9 @@ type reloadPlan struct {
 func (d *Daemon) Reload(ctx context.Context, in api.ReloadRequest) (api.ReloadResult, error) {
 	d.reloading.Lock()
 	defer d.reloading.Unlock()
+	if returns := in.Stage == config.StageExpect || in.Stage == config.StageLeft; returns && !in.DryRun {
+		return api.ReloadResult{}, d.giveBack(ctx, in.Stage)
+	}
 	if in.DryRun {
 		plan, err := d.planHere(ctx, in)
 		if err == nil {

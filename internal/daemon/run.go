@@ -81,6 +81,7 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 	if k := d.kernel; !k.Witness() {
 		tasks = append(tasks,
 			task{"services", phaseAddresses, infallible(d.services.Run)}, // a failure must end a drain
+			task{"succession", phaseOwnership, infallible(func(ctx context.Context) { d.succeed(ctx); <-ctx.Done() })},
 			task{"last report", phaseConnections, infallible(d.reportStop)},
 			task{"knocks", phaseConnections, infallible(d.knocker.Run)},
 			task{"client path", phaseConnections, infallible(d.clientPath.Run)},

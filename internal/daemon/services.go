@@ -17,7 +17,7 @@ import (
 func (d *Daemon) openServices() {
 	d.services = service.New(service.Config{
 		Manager: d.env.Units, Sockets: d.env.Sockets, File: d.file, Cluster: d.node,
-		IsVirtual: d.isVirtual, Owning: d.ownsAddresses, Changed: &d.inputs, Log: d.log,
+		IsVirtual: d.isVirtual, Owning: d.ownsAddresses, BoundElsewhere: d.boundElsewhere, Changed: &d.inputs, Log: d.log,
 	})
 	d.file.Applied.Subscribe(d.services)
 	d.runners.ClusterChanged.Subscribe(d.services)
@@ -25,7 +25,7 @@ func (d *Daemon) openServices() {
 	d.runners.ClusterChanged.Subscribe(d.knocker)
 	d.openCards()
 	d.clientPath = &clientpath.Watcher{Config: clientpath.Config{
-		Host: d.env.Inspector, Cluster: d.node, DownLink: d.downLink, Log: d.log,
+		Host: d.env.Inspector, Cluster: d.node, DownLink: d.downLink, Misdelivered: d.tiebreak.Misdelivered, Log: d.log,
 		Self: d.node.Self().NodeID, OtherLANs: d.member.Address.OtherLANs, Cards: d.surveyCards,
 		Reports: d.pathReports, IsOwn: func(address string) bool { return advertise.Local(d.env.Addresses, address) },
 	}}
@@ -34,6 +34,18 @@ func (d *Daemon) openServices() {
 func (d *Daemon) pathReports() (all []clientpath.Report) {
 	for _, h := range d.runners.Seen() {
 		all = append(all, h.Path)
+	}
+	return all
+}
+
+// boundElsewhere includes the last report of a silent member, because that is when this node must serve.
+func (d *Daemon) boundElsewhere() (all []service.Bound) {
+	for id, h := range d.runners.Seen() {
+		for _, g := range h.All() {
+			if id != d.node.Self().NodeID {
+				all = append(all, g.Untracked.Bound...)
+			}
+		}
 	}
 	return all
 }

@@ -36,7 +36,7 @@ func Start(ctx context.Context, s configfile.Settings, env Env, now <-chan os.Si
 	for {
 		d, err := New(s, env)
 		if err == nil || ends(err, w != nil, env.Service.Listens()) {
-			return d, damageHint(err)
+			return d, DamageHint(err)
 		}
 		if w == nil {
 			w = startup.New(s, env.Log, env.Service, env.Network.ListenControl, env.Machine.Keepalived)
@@ -52,8 +52,8 @@ func Start(ctx context.Context, s configfile.Settings, env Env, now <-chan os.Si
 	}
 }
 
-// damageHint adds the remedy to the error of a damaged data directory.
-func damageHint(err error) error {
+// DamageHint adds the remedy to the error of a damaged data directory.
+func DamageHint(err error) error {
 	const replace = `move the data directory away, and paste here the line that "raftvip token create --replace" prints on a member ` +
 		`(with peers and secret_file, just start the daemon); without a running member, keep the directory, and see docs/recovery.md#a-damaged-data-directory`
 	switch {

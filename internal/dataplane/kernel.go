@@ -181,11 +181,11 @@ func (k *Kernel) Close() {
 func (k *Kernel) Witness() bool { return k.Host == nil }
 
 // Keep creates the address reconciler for all gates. member returns the name of the member that
-// advertises an address, or "". crowding is that of vip.KeeperConfig.
-func (k *Kernel) Keep(member func(netip.Addr) string, crowding func() int) {
+// advertises an address, or "". crowding and bequeathing are those of vip.KeeperConfig.
+func (k *Kernel) Keep(member func(netip.Addr) string, crowding func() int, bequeathing func() bool) {
 	k.Keeper = vip.NewKeeper(vip.KeeperConfig{
 		Host: k.Links.Beside(k.Host), Announcer: k.Announcer, Guard: k.Guard, Logger: k.log, Journal: k.Journal,
-		Lifetime: addressLifetime(k.Guard.Kind(), k.cleanedUp, k.Guard.AddressLifetime()), Hearing: k.Hearing, Fence: k.fence, Crowding: crowding,
+		Lifetime: addressLifetime(k.Guard.Kind(), k.cleanedUp, k.Guard.AddressLifetime()), Hearing: k.Hearing, Fence: k.fence, Crowding: crowding, Bequeathing: bequeathing,
 		Unguarded: func(link string, addr netip.Addr) string { return k.notToSilence(link, addr, member) },
 	})
 }

@@ -157,6 +157,8 @@ type File struct {
 	Errors int    `json:"errors,omitempty"`
 	// Unread: it says something else than what the daemon runs with.
 	Unread bool `json:"unread,omitempty"`
+	// Edited is the file with that change, which Path may only include. It is "" if unknown.
+	Edited string `json:"edited,omitempty"`
 	// Drift is how what the daemon runs with differs from the cluster.
 	Drift []string `json:"drift,omitempty"`
 }
@@ -230,7 +232,7 @@ func (f Facts) Validate() error {
 		t.add(a.Interface, a.Seen, a.Do)
 	}
 	if f.File != nil {
-		t.add(f.File.Path, f.File.Error)
+		t.add(f.File.Path, f.File.Edited, f.File.Error)
 		t.add(f.File.Drift...)
 	}
 	if f.Guard != nil {

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -328,7 +329,7 @@ func (n *notes) file(f Facts) {
 		}
 		n.add(CheckConfig, "", Fail, "fix the file before the daemon restarts; run raftvip check-config "+c.Path+" on that node", "the configuration file on disk has errors: %s%s", c.Error, more)
 	case c.Unread:
-		n.add(CheckConfig, "", Warn, "run raftvip reload on that node", "%s has been changed since the daemon read it", c.Path)
+		n.add(CheckConfig, "", Warn, "run raftvip reload on that node", "%s has been changed since the daemon read it", cmp.Or(c.Edited, c.Path))
 	}
 	if len(c.Drift) > 0 {
 		n.add(CheckConfig, "", Warn, "run raftvip reload on the node that has the correct file; raftvip status on each node lists its differences", "the file differs from the cluster: %s", strings.Join(c.Drift, "; "))

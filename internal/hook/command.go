@@ -34,7 +34,7 @@ func (f *follower) run(ctx context.Context, now Present, c call, overdue func())
 	overtaken.Store(true)
 	f.count(&f.overtaken, 1)
 	f.commands.Go(func() {
-		if finished := <-result; finished && f.present().State != now.State {
+		if <-result; f.present().State != now.State {
 			f.undone.Store(true)
 			wait.Notify(f.wake)
 		}
@@ -79,7 +79,7 @@ func (f *follower) execute(ctx context.Context, now Present, c call, overdue fun
 	attrs := []any{"hook", c.hook.Keyword, strings.ToLower(now.Kind), now.Name, "state", now.State, "took", took.Round(time.Millisecond)}
 	if overtaken.Load() {
 		f.log.Info("a hook of an earlier state has ended", append(attrs, "result", r.Text)...)
-		return r.Exited && r.Status == 0
+		return false
 	}
 	f.advance(now, func(p *progress) { p.end(entry.Hook, r) })
 	ended = r.Exited && r.Status != exitTempFail

@@ -82,6 +82,13 @@ func (d done) is(now Present) bool {
 	return d.state == now.State && (now.State != Master || sameOwnership)
 }
 
+// repeatedBy reports whether the state differs only by a repetition of the commands for MASTER.
+func (d done) repeatedBy(now Present) bool {
+	differs := d.owned.Repeat != now.Ownership.Repeat
+	d.owned.Repeat = now.Ownership.Repeat
+	return differs && now.State == Master && d.is(now)
+}
+
 // after returns the record updated with a command that completed for a state.
 func (d done) after(now Present, c call) done {
 	d = d.in(now)

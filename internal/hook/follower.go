@@ -14,10 +14,6 @@ import (
 )
 
 const (
-	// firstPause is the delay before retrying a command that did not complete. It doubles up to
-	// lastPause.
-	firstPause = time.Second
-	lastPause  = time.Minute
 	// exitTempFail is the exit status with which a command asks to be retried (EX_TEMPFAIL in
 	// sysexits.h).
 	exitTempFail = 75
@@ -46,6 +42,7 @@ type follower struct {
 	order    *order
 	released AwaitRelease
 	overlap  func() bool
+	routed   func() bool
 	wake     chan struct{} // cap 1
 	ended    chan struct{} // closed when it runs nothing more
 
@@ -58,15 +55,18 @@ type follower struct {
 	// overtaken counts the commands of older states that still run, and claims those for MASTER that run.
 	overtaken, claims int
 
+	// inherited, if not nil, is what a predecessor has run for the first state.
+	inherited atomic.Pointer[done]
+
 	commands sync.WaitGroup
-	// undone means that an overtaken command has succeeded, as a late promotion does. The newer state's commands then run again.
+	// undone means that an overtaken command has ended. Even one that failed may have had its effect. The newer state's commands then run again.
 	undone atomic.Bool
 }
 
 func newFollower(h *Hooks) *follower {
 	return &follower{
 		runner: h.Runner, settings: h.File, log: h.Log, record: h.record, activity: h.activity, order: h.order, released: h.AwaitRelease,
-		overlap: h.overlap, wake: make(chan struct{}, 1), ended: make(chan struct{}), watches: make(map[context.Context]func(Present)),
+		overlap: h.overlap, routed: h.routed, wake: make(chan struct{}, 1), ended: make(chan struct{}), watches: make(map[context.Context]func(Present)),
 	}
 }
 
@@ -76,7 +76,7 @@ func (f *follower) update(now Present) {
 	old := f.now
 	f.now = now
 	if !f.progress.of.is(now) {
-		f.progress = progress{of: done{}.in(now), entered: time.Now(), failures: make(map[string]script.Result)}
+		f.progress = f.progress.next(now, time.Now())
 	}
 	if f.initial.State == Unknown {
 		f.initial = now
@@ -85,7 +85,7 @@ func (f *follower) update(now Present) {
 		watch(now)
 	}
 	f.mu.Unlock()
-	if old.State == now.State && old.Ownership == now.Ownership && old.Lower == now.Lower && old.Last == now.Last && old.Hooks == now.Hooks {
+	if old.State == now.State && old.Ownership == now.Ownership && old.Urgent == now.Urgent && old.Lower == now.Lower && old.Last == now.Last && old.Hooks == now.Hooks {
 		return // nothing else is due
 	}
 	wait.Notify(f.wake)
@@ -150,7 +150,8 @@ func (f *follower) follow(running, ctx, final context.Context) {
 	defer f.commands.Wait()
 	defer f.order.setHolds(f, false)
 	var d done
-	var pause time.Duration
+	var pace pacing
+	var before Present // the state of the last run
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for first := true; final.Err() == nil; {
@@ -159,23 +160,36 @@ func (f *follower) follow(running, ctx, final context.Context) {
 		default:
 		}
 		now := f.nextState(first)
-		if f.undone.Swap(false) {
-			d = done{}
-		}
-		if now.State != Unknown && !d.is(now) {
-			d, pause = d.in(now), 0
+		if ran := f.inherited.Load(); first && ran != nil {
+			d = *ran
 		}
 		if now.Last {
 			ctx = final
+			f.outwait(ctx, before, now)
+		}
+		if f.undone.Swap(false) {
+			d = done{}
+		}
+		switch {
+		case d.repeatedBy(now) && now.Urgent:
+			d, pace = d.in(now), pacing{}
+		case d.repeatedBy(now) && pace.left(time.Now()) > 0:
+			timer.Reset(pace.left(time.Now()))
+			f.rest(final, timer)
+			continue
+		case d.repeatedBy(now):
+			d, pace = d.in(now), pace.repeat(time.Now())
+		case now.State != Unknown && !d.is(now):
+			d, pace = d.in(now), pacing{}
 		}
 		next := d
 		all, newer := true, false
 		calls, ended := due(d, now), func() {}
 		// A command that keeps failing delays a move only once, but a standby's retry may be the run that copies the data.
-		delaysMoves := pause == 0 || now.State == Backup && f.settings().Raft.HookTimeout == 0
+		delaysMoves := !pace.failed || now.State == Backup && f.settings().Raft.HookTimeout == 0
 		if len(calls) > 0 && delaysMoves {
 			in := f.activity.running
-			if pause > 0 {
+			if pace.failed {
 				in = f.activity.retrying
 			}
 			ended = f.activity.enter(in, now.OwnedBy)
@@ -207,7 +221,7 @@ func (f *follower) follow(running, ctx, final context.Context) {
 		if now.State != Master && !newer {
 			f.order.setHolds(f, false)
 		}
-		d = next
+		d, before = next, now
 		if first && now.State != Unknown {
 			first = false
 			newer = f.present().State != now.State
@@ -222,14 +236,36 @@ func (f *follower) follow(running, ctx, final context.Context) {
 			return
 		}
 		timer.Stop()
+		if len(calls) > 0 || !all {
+			pace = pace.after(time.Now(), all, now.State == Master && f.routed())
+		}
 		if !all {
-			pause = min(max(2*pause, firstPause), lastPause)
-			timer.Reset(pause)
+			timer.Reset(pace.pause)
 		}
-		select {
-		case <-f.wake:
-		case <-timer.C:
-		case <-final.Done():
-		}
+		f.rest(final, timer)
+	}
+}
+
+// rest waits for a new state or the timer.
+func (f *follower) rest(final context.Context, timer *time.Timer) {
+	select {
+	case <-f.wake:
+	case <-timer.C:
+	case <-final.Done():
+	}
+}
+
+// outwait waits for the overtaken commands before the last state, because nothing would correct a late promotion afterwards.
+// At a stop, stopbudget.RunningHook ends them. If the last state has no command, those of the state before it run again.
+func (f *follower) outwait(ctx context.Context, before, last Present) {
+	f.mu.Lock()
+	promotes := f.claims > 0 || f.undone.Load()
+	f.mu.Unlock()
+	f.commands.Wait()
+	if !promotes || before.State == Master || len(due(done{}, last)) > 0 {
+		return
+	}
+	for _, c := range due(done{}, before) {
+		f.execute(ctx, before, c, func() {}, new(atomic.Bool))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -32,12 +33,14 @@ type Config struct {
 	Runner  Runner
 	// AwaitRelease is nil without a cluster.
 	AwaitRelease AwaitRelease
-	// OverlapByDefault, which may be nil, returns the default of hook_overlap.
-	OverlapByDefault func() bool
+	// Routed, which may be nil, reports whether the cluster is a pair under tiebreak routed.
+	Routed func() bool
 	// Say sends a one-line status to the service manager.
 	Say func(string)
 	// Started is called when startup_script has ended.
 	Started func()
+	// Inherit, if not nil, waits for the end of a predecessor that runs the hooks.
+	Inherit func(context.Context) (Inheritance, error)
 	// Path is the file that records which hooks have run.
 	Path string
 }
@@ -50,16 +53,19 @@ type Hooks struct {
 	order       *order
 	woken       chan struct{} // cap 1
 	transitions transitions
+	// relieved is set when another program makes the notifications from now on.
+	relieved atomic.Bool
 
 	mu        sync.Mutex // Run needs it only to change followers
 	followers map[Subject]*follower
 
 	// Only Run uses the fields below.
-	known   map[Subject]Present
-	running sync.WaitGroup // followers
-	pipes   []*pipe
-	mailer  *mailer
-	unsaid  bool // an instance has changed its state since the last Say
+	inheritance Inheritance
+	known       map[Subject]Present
+	running     sync.WaitGroup // followers
+	pipes       []*pipe
+	mailer      *mailer
+	unsaid      bool // an instance has changed its state since the last Say
 }
 
 // New makes the hooks of a node. Nothing is run before Run.
@@ -84,8 +90,10 @@ func (h *Hooks) overlap() bool {
 	}
 	_, setsWait := file.Written["raft/hook_wait"]
 	needsOrder := setsWait || file.SelectsWriter()
-	return !needsOrder && h.OverlapByDefault != nil && h.OverlapByDefault()
+	return !needsOrder && h.routed()
 }
+
+func (h *Hooks) routed() bool { return h.Routed != nil && h.Routed() }
 
 // Wake asks Run to check for state changes. It never blocks.
 func (h *Hooks) Wake() {
@@ -113,13 +121,14 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 	defer cut()
 	final, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
-	h.once(ctx, h.File().Startup)
-	h.Started()
+	if !h.begin(ctx) {
+		return
+	}
 	var notifiers sync.WaitGroup
 	notifiers.Go(func() { h.mailer.run(final) })
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for ctx.Err() == nil {
+	for ctx.Err() == nil && !h.relieved.Load() {
 		file := h.File()
 		h.followPipes(final, file)
 		h.notifyChanges(ctx, ordinary, final, file)
@@ -134,7 +143,9 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 		}
 	}
 	h.order.stop()
-	<-released
+	if !h.relieved.Load() {
+		<-released
+	}
 	defer time.AfterFunc(stopbudget.RunningHook, cut).Stop()
 	defer time.AfterFunc(stopbudget.Hooks, end).Stop()
 	h.stop()
@@ -162,6 +173,9 @@ func (h *Hooks) notifyChanges(running, ordinary, final context.Context, file *co
 		if in := configured[instances[i].Name]; in != nil {
 			instances[i].Hooks = in.Hooks
 		}
+	}
+	if h.relieved.Load() {
+		return // the instances are missing because they belong to the successor
 	}
 	now := append(instances, groups(instances, file.SyncGroups)...)
 	h.followRemovals(now)
@@ -192,6 +206,9 @@ func (h *Hooks) stop() {
 		if p.State != Unknown {
 			p.State = Stop
 		}
+		if h.relieved.Load() {
+			p.Hooks = config.Hooks{}
+		}
 		p.Last, p.Reason = true, "the daemon stops"
 		h.notify(p)
 	}
@@ -212,11 +229,18 @@ func compareSubjects(a, b Subject) int {
 func (h *Hooks) notify(now Present) {
 	old := h.known[now.Subject]
 	repeats := now.State == old.State && now.Ownership.Repeat != old.Ownership.Repeat
-	for _, e := range between(old, now) {
+	events := between(old, now)
+	isKnown := h.takeInherited(now)
+	if h.relieved.Load() {
+		events = nil
+	}
+	for _, e := range events {
 		for _, p := range h.pipes {
-			p.write(e.Line())
+			if !isKnown || p.file.Script != nil && h.inheritance.Unfinished[p.file.Script.Pos] {
+				p.write(e.Line())
+			}
 		}
-		if now.Hooks.Mail && !repeats {
+		if now.Hooks.Mail && !repeats && !isKnown {
 			h.mailer.enqueue(e, now)
 		}
 	}
@@ -250,7 +274,7 @@ func (h *Hooks) once(ctx context.Context, o config.Once) {
 
 // Shutdown runs shutdown_script, when everything else has ended.
 func (h *Hooks) Shutdown() {
-	if h != nil {
+	if h != nil && !h.relieved.Load() {
 		h.once(context.Background(), h.File().Shutdown)
 		h.record.flush()
 	}

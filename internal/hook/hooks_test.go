@@ -93,6 +93,11 @@ func hooksOf(name string) config.Hooks {
 
 // newBench has instance A, with a command for each state that is played as told.
 func newBench(t *testing.T, play func(command string, run int) (time.Duration, int), change ...func(*config.Config)) *bench {
+	return idleBench(t, play, change...).start()
+}
+
+// idleBench is newBench before start.
+func idleBench(t *testing.T, play func(command string, run int) (time.Duration, int), change ...func(*config.Config)) *bench {
 	file := config.Default("lb1")
 	file.Instances = []*config.Instance{{Name: "A", Hooks: hooksOf("A")}}
 	for _, c := range change {
@@ -108,7 +113,11 @@ func newBench(t *testing.T, play func(command string, run int) (time.Duration, i
 		Present: func() []Present { b.mu.Lock(); defer b.mu.Unlock(); return append([]Present(nil), b.now...) },
 	})
 	b.AwaitRelease = func(ctx context.Context, _ string, _ uint64) { _ = wait.Sleep(ctx, b.predecessor) }
-	ctx, stop := context.WithCancel(t.Context())
+	return b
+}
+
+func (b *bench) start() *bench {
+	ctx, stop := context.WithCancel(b.t.Context())
 	b.stop = stop
 	go func() { defer close(b.ended); b.Hooks.Run(ctx, b.released) }()
 	return b

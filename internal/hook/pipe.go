@@ -133,7 +133,9 @@ func (p *pipe) run(ctx context.Context, h *Hooks) {
 		reader.Go(func() { p.read(reading, h) })
 	}
 	defer func() {
-		os.Remove(p.file.Path)
+		if !h.relieved.Load() { // otherwise the successor writes to it
+			os.Remove(p.file.Path)
+		}
 		f.Close() // the reader gets EOF after the last line
 		time.AfterFunc(lastLines, stop)
 	}()

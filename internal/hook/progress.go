@@ -16,12 +16,23 @@ const slowAfter = 2 * time.Second
 type progress struct {
 	of      done
 	entered time.Time
+	// began and ended belong to the last command that has done so. Before that, they are entered.
+	began, ended time.Time
 	// running is the keyword of the last command that has begun, or "".
 	running string
 	endless bool // that command may be the service itself
 	// tried means that each command has run once, and complete that none will be retried.
 	tried, complete bool
 	failures        map[string]script.Result // by keyword
+}
+
+// next returns the progress of a new state. A failure stands while its repetition waits.
+func (p progress) next(now Present, at time.Time) progress {
+	next := progress{of: done{}.in(now), entered: at, began: at, ended: at, failures: make(map[string]script.Result)}
+	if p.of.repeatedBy(now) {
+		next.failures = p.failures
+	}
+	return next
 }
 
 // masterHook describes the commands of a MASTER. It reports false if they have succeeded, or if there are none.
@@ -31,14 +42,17 @@ func (p progress) masterHook(now Present, at time.Time) (api.MasterHook, bool) {
 		return api.MasterHook{}, false
 	}
 	out := api.MasterHook{Name: now.Name, Group: now.OwnedBy, Hook: cmp.Or(p.running, first.Keyword)}
+	if _, failed := p.failures[first.Keyword]; !failed && now.Hooks.Any != nil {
+		first = now.Hooks.Any
+	}
 	failure, failed := p.failures[first.Keyword]
 	if failed {
 		out.Hook, out.Result, out.Output = first.Keyword, failure.Text, display.Clean(lastLine(failure.Output))
 	}
 	switch {
-	case p.complete: // the exit status of notify is often an accident of its last line
+	case p.complete:
 		out.Phase = api.HookFailed
-		return out, failed && first == now.Hooks.Master
+		return out, failed
 	case failed:
 		out.Phase = api.HookRetrying
 	case at.Sub(p.entered) < slowAfter:
@@ -71,7 +85,7 @@ func (f *follower) runningHook() string {
 
 // begin notes the start of a command, and marks its entry if it is a retry.
 func (p *progress) begin(entry *api.Hook) {
-	p.running, p.endless = entry.Hook, false
+	p.running, p.endless, p.began = entry.Hook, false, time.Now()
 	if failure, failed := p.failures[entry.Hook]; failed {
 		entry.Retry, entry.Result, entry.Output = true, failure.Text, lastLine(failure.Output)
 	}
@@ -84,6 +98,7 @@ func (p *progress) outlast() {
 }
 
 func (p *progress) end(keyword string, r script.Result) {
+	p.ended = time.Now()
 	if r.Exited && r.Status == 0 {
 		delete(p.failures, keyword)
 	} else {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
@@ -84,4 +85,27 @@ func TestFailureOfARemovedHookIsForgotten(t *testing.T) {
 			t.Errorf("got %+v and %+v", b.Runs(), b.MasterHooks())
 		}
 	})
+}
+
+func TestFailedNotifyForMasterCountsAsAFailedTakeover(t *testing.T) {
+	master, all := &config.Hook{Keyword: "notify_master"}, &config.Hook{Keyword: "notify"}
+	for name, c := range map[string]struct {
+		hooks  config.Hooks
+		state  State
+		status int
+		want   bool
+	}{
+		"alone":                {config.Hooks{Any: all}, Master, 1, true},
+		"beside notify_master": {config.Hooks{Master: master, Any: all}, Master, 1, true},
+		"a success":            {config.Hooks{Any: all}, Master, 0, false},
+		"for BACKUP":           {config.Hooks{Any: all}, Backup, 1, false},
+	} {
+		p := progress{complete: true, failures: make(map[string]script.Result)}
+		p.end("notify", script.Result{Exited: true, Status: c.status, Text: "failed"})
+		var now Present
+		now.State, now.Hooks = c.state, c.hooks
+		if got, reported := p.masterHook(now, time.Now()); reported != c.want || reported && (got.Hook != "notify" || got.Phase != api.HookFailed) {
+			t.Errorf("%s: masterHook = %+v, %v; want a failure of notify: %v", name, got, reported, c.want)
+		}
+	}
 }

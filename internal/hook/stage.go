@@ -1,5 +1,7 @@
 package hook
 
+import "time"
+
 // A Stage says whether this node's hooks may be changing where the network delivers an ownership group.
 // The stage of a group is the highest of its subjects.
 type Stage int
@@ -24,6 +26,34 @@ func (h *Hooks) Stage(group string) (stage Stage) {
 		stage = max(stage, f.stageIn(group))
 	}
 	return stage
+}
+
+// LastClaim returns when a group's last command for MASTER began and ended. Both are zero unless this node is MASTER.
+func (h *Hooks) LastClaim(group string) (began, ended time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, f := range h.followers {
+		f.mu.Lock()
+		if f.now.OwnedBy == group && f.now.State == Master {
+			began, ended = later(began, f.progress.began), later(ended, f.progress.ended)
+		}
+		f.mu.Unlock()
+	}
+	return began, ended
+}
+
+// IsMaster reports whether this node is MASTER of a subject.
+func (h *Hooks) IsMaster(s Subject) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.followers[s] != nil && h.followers[s].present().State == Master
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }
 
 func (f *follower) stageIn(group string) Stage {

@@ -66,6 +66,8 @@ type Present struct {
 	// OwnedBy names the ownership group.
 	Ownership Ownership
 	OwnedBy   string
+	// Urgent means that the newest repetition of the commands for MASTER must not wait for its pause.
+	Urgent bool
 	// Priority is the effective one of an instance; a group has none.
 	Priority int
 	// Lower counts how often a VRRP master of lower priority was heard while this node was
@@ -112,7 +114,7 @@ func groups(instances []Present, all []*config.SyncGroup) []Present {
 			states = append(states, in.State)
 			p.Ownership.Term, p.Ownership.Period = max(p.Ownership.Term, in.Ownership.Term), p.Ownership.Period+in.Ownership.Period
 			p.OwnedBy, p.Ownership.Repeat = in.OwnedBy, p.Ownership.Repeat+in.Ownership.Repeat
-			p.Addresses = append(p.Addresses, in.Addresses...)
+			p.Addresses, p.Urgent = append(p.Addresses, in.Addresses...), p.Urgent || in.Urgent
 			if p.Reason == "" || in.State == Fault {
 				p.Reason = in.Reason
 			}

@@ -19,6 +19,8 @@ type RaftGroup interface {
 	Standing() group.Standing
 	Prepare(ctx context.Context, to string) error
 	Transfer(ctx context.Context, to, reason string, manual bool) error
+	// HasLog reports whether a node has stored all committed entries.
+	HasLog(nodeID string) bool
 	RefreshLease()
 	Contact(nodeID string) (time.Duration, bool)
 	LastRelease() (group.Release, time.Duration)

@@ -3,10 +3,12 @@ package owner
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/sys/stopbudget"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -40,6 +42,19 @@ func (o *Owner) Move(ctx context.Context, r *Request) error {
 
 // Stay cancels the effect of Request.Leaves.
 func (o *Owner) Stay() { o.leaving.Store(false) }
+
+// storesWithin is how long a drained owner serves on while its successor stores the log.
+const storesWithin = 2 * time.Second
+
+// awaitLog waits until a node has the committed entries. The drain is one of them, and was committed just now, perhaps
+// without that node. The transfer would wait for its disk too, but with the addresses down.
+func (o *Owner) awaitLog(ctx context.Context, to string) {
+	defer o.keepAlive(storesWithin)()
+	ctx, cancel := context.WithTimeout(ctx, storesWithin)
+	defer cancel()
+	for !o.cfg.Group.HasLog(to) && o.standing().Leading && wait.Sleep(ctx, time.Millisecond) == nil {
+	}
+}
 
 // handOver performs a planned move. All possible preparation happens while the addresses are still
 // served. Then the gate is shut, the voters are released from their promise, and leadership is

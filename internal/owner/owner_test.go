@@ -35,6 +35,8 @@ type fakeGroup struct {
 	// unready is a third node, better than lb2, that refuses to take over; "" for none.
 	unready string
 	drained bool // this node is
+	// stored is when the other nodes have the log.
+	stored time.Time
 }
 
 func (g *fakeGroup) note(what string) {
@@ -68,6 +70,7 @@ func (g *fakeGroup) Transfer(_ context.Context, to, _ string, manual bool) error
 	g.note(what)
 	return nil
 }
+func (g *fakeGroup) HasLog(string) bool                          { return !time.Now().Before(g.stored) }
 func (g *fakeGroup) RefreshLease()                               {}
 func (g *fakeGroup) Contact(string) (time.Duration, bool)        { return 0, true }
 func (g *fakeGroup) LastRelease() (group.Release, time.Duration) { return group.Release{}, 0 }

@@ -124,6 +124,9 @@ func (o *Owner) planHandover(it *iteration) {
 }
 
 func (o *Owner) handOverByPolicy(ctx context.Context, it *iteration) {
+	if it.was == owning && it.self.Drained && !brokenSelf(it.self) {
+		o.awaitLog(ctx, it.decision.To)
+	}
 	if err := o.handOver(ctx, it.decision.To, withFailing(it.decision.Reason, o.failingFor(it)), false); err != nil {
 		if !o.leader.relayFailed { // a witness refuses for as long as the lost node is dead
 			o.cfg.Log.Warn("cannot hand over", "reason", it.decision.Reason, "error", err)

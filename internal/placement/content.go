@@ -104,6 +104,8 @@ type Placement struct {
 	OnDemand bool
 	// Deprecated is set if this node's file says preferred_lft 0.
 	Deprecated bool
+	// Preferred is config.Config.Preferred of its line in this node's file.
+	Preferred bool
 	// Unlisted is set if another node's file gave the group this address, and this node's file has only others.
 	Unlisted bool
 	// VMAC is the MAC address that its interface is to have, or "" for its own.
@@ -154,6 +156,7 @@ func Resolve(instances []state.Instance, c *config.Config, links []vip.Link, sit
 			lacksInstance := !known && in.FromFile && len(own) > 0
 			listsOthers := len(l.lines) > 0 || lacksInstance
 			p.Deprecated, p.Unlisted = line.Deprecated, listsOthers && !ok && !a.Added
+			p.Preferred = c.Preferred(line)
 			if given == "" {
 				p.VMAC = cmp.Or(a.VMAC, in.VMAC)
 			}
@@ -199,6 +202,7 @@ func (p Placement) addressOf(schedule vip.Schedule) (vip.Address, error) {
 		return vip.Address{}, err
 	}
 	a.Scope, a.Options = scope, p.options()
+	a.Preferred = a.Preferred || p.Preferred
 	return a, nil
 }
 

@@ -150,3 +150,24 @@ func TestAdvertisedAddressesOmitExcludedOnes(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+// keepalived 2.2.7 deprecates only a /128.
+func TestMigratedSiteKeepsIPv6AddressesPreferred(t *testing.T) {
+	for line, want := range map[string]bool{"fd00::9/64": true, "fd00::9": false, "fd00::9/64 preferred_lft 0": false, "10.0.0.9/24": false} {
+		var shared [][]state.Instance
+		for head, want := range map[string]bool{"": false, "#\n# replaces: {}\n": want} {
+			c, diags := config.LoadBytes("f", []byte(head+"vrrp_instance V {\ninterface eth0\nvirtual_ipaddress {\n"+line+"\n}\n}\n"), config.Options{})
+			if c == nil {
+				t.Fatal(diags)
+			}
+			a, err := Resolve(InstancesOf(c), c, []vip.Link{{Name: "eth0"}}, nil)[0].addressOf(vip.Schedule{})
+			if a.Preferred != want || err != nil {
+				t.Errorf("%q after %q: Preferred = %v, %v; want %v", line, head, a.Preferred, err, want)
+			}
+			shared = append(shared, InstancesOf(c))
+		}
+		if ContentOf(shared[0], 0).Hash() != ContentOf(shared[1], 0).Hash() {
+			t.Errorf("%q: the file would differ from that of a node without a migration, or of an older release", line)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -13,19 +14,48 @@ import (
 
 // Filed is what a node's file gives to the cluster.
 type Filed struct {
+	// Path is the file that has the first instance. The main file may only include it.
 	Path      string                  `json:"path"`
 	Instances map[string][]netip.Addr `json:"instances"`
+	// Elsewhere has the file of each instance and address whose line is not in Path.
+	Elsewhere map[string]string `json:"elsewhere,omitempty"`
 }
 
 // FiledIn describes a file.
 func FiledIn(c *config.Config, path string) Filed {
-	f := Filed{Path: path, Instances: make(map[string][]netip.Addr)}
+	f := Filed{Path: path, Instances: make(map[string][]netip.Addr), Elsewhere: make(map[string]string)}
+	if len(c.Instances) > 0 {
+		f.Path = c.Instances[0].Pos.File
+	}
+	note := func(name string, line config.Pos) {
+		if line.File != f.Path {
+			f.Elsewhere[name] = line.File
+		}
+	}
 	for _, in := range c.Instances {
-		if in.Shared() {
-			f.Instances[in.Name] = ipsOf(InstanceOf(in).Addresses)
+		if !in.Shared() {
+			continue
+		}
+		f.Instances[in.Name] = ipsOf(InstanceOf(in).Addresses)
+		note(in.Name, in.Pos)
+		for _, a := range in.Addresses {
+			note(a.Prefix.Addr().String(), a.Pos)
 		}
 	}
 	return f
+}
+
+// FileOf returns the file that has the first line of the removals. If that line is gone, it returns the instance's file.
+func (f Filed) FileOf(removals []Removal) string {
+	if len(removals) == 0 {
+		return f.Path
+	}
+	r := removals[0]
+	name := r.From.Name
+	if ips := slices.Concat(r.Gone, r.Moved); !r.Whole && len(ips) > 0 && slices.Contains(f.Addresses(), ips[0]) {
+		name = ips[0].String()
+	}
+	return cmp.Or(f.Elsewhere[name], f.Path)
 }
 
 // FiledAsIn describes a file of which only the addresses are known, as if its names were the cluster's.

@@ -76,7 +76,7 @@ func Parse(text string) (Location, error) {
 	if at := strings.LastIndex(rest, "@"); at >= 0 && strings.Contains(rest[:at], ":") {
 		return Location{}, errSecret
 	}
-	if len(text) > maxLocation {
+	if len(strings.TrimSuffix(text, "/~")) > maxLocation { // String appends that default directory
 		return Location{}, fmt.Errorf("a register's location must be at most %d bytes long", maxLocation)
 	}
 	if err := l.parse(rest); err != nil {

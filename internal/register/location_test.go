@@ -66,10 +66,6 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			return
 		}
-		// docs/known-issues.md has this fault: Parse measures the text before it adds the default directory.
-		if tooLongWithHome := l.Kind == SSH && l.Path == "~" && len(l.String()) > maxLocation; tooLongWithHome {
-			return
-		}
 		if again, err := Parse(l.String()); err != nil || again != l || len(strings.Fields(l.String())) != 1 {
 			t.Errorf("%q is %#v, but its text is %#v, %v", text, l, again, err)
 		}

@@ -39,6 +39,9 @@ func (srv *Server) clientLinkProblems(ctx context.Context) (out []doctor.Problem
 			virtual[p.Address.Prefix.Addr()] = p.Link
 		}
 		link := p.Carrier()
+		if isRouted(s) && p.Err == nil {
+			continue // a hook or a routing protocol delivers it
+		}
 		t := doctor.Problem{Interface: link, Do: "set the interface of the address with dev in the node's configuration file"}
 		if i := instances[p.Address.Prefix.Addr()]; p.Err == nil && p.Warning == "" && i.VRRP == "" { // a VRRP master may have the others
 			if _, asked := ask[link]; !asked && len(ask) < maxAsked && resolvesNeighbours(link, srv.Links.Current()) {

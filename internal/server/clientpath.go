@@ -72,11 +72,11 @@ func (srv *Server) addOffers(ctx context.Context, r *doctor.Report) {
 	if srv.Services == nil {
 		return
 	}
-	runs := func(name string) bool {
+	finder := service.Finder{Units: srv.Host.UnitsOfProcesses, Show: func(name string) (int, bool) {
 		u, err := srv.Services.Manager.Show(ctx, name)
-		return err == nil && u.Runs() // without systemd, nothing can be tracked
-	}
-	for _, o := range service.Offers(srv.File.Config(), srv.trackedServices(), runs) {
+		return u.MainPID, err == nil && u.Runs() // without systemd, nothing can be tracked
+	}}
+	for _, o := range service.Offers(srv.File.Config(), srv.trackedServices(), finder.ServiceOf) {
 		r.Add(doctor.Finding{Check: doctor.CheckService, Node: r.Node, Result: doctor.OK, Seen: o.Gain, Do: "if you want that, run: " + o.Command})
 	}
 }

@@ -198,7 +198,7 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	if fault := srv.Node.DiskHealth().Fault; fault != "" {
 		f.FsyncError = display.Clean(fault)
 	}
-	f.Routed = len(onlyByARP(srv.File.Config(), srv.Node.Known().Instances)) == 0 && !srv.File.Config().OnlyARP()
+	f.Routed = isRouted(srv.Node.Known()) || len(onlyByARP(srv.File.Config(), srv.Node.Known().Instances)) == 0 && !srv.File.Config().OnlyARP()
 	f.OnLoopback = len(srv.File.Config().Delivered(srv.Node.Known().Instances, config.ByProvider)) > 0
 	addOwnProblems(&f, srv.StatusHere())
 	if err == nil && srv.Resolver != nil {

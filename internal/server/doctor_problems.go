@@ -17,7 +17,7 @@ import (
 
 // addStatus adds what follows from the status to a report. It tests the tie-breaker first.
 func (srv *Server) addStatus(ctx context.Context, r *doctor.Report) {
-	st := srv.Status(ctx)
+	st := withoutQueries(srv.Status(ctx))
 	if st.Tiebreak != nil {
 		st.Tiebreak = new(srv.Tiebreaker.Test(ctx))
 		srv.judge(&st)
@@ -98,8 +98,8 @@ func printable(all []doctor.Problem) []doctor.Problem {
 	return all
 }
 
-// explainHeartbeat says why the timeout has its value.
-func explainHeartbeat(s *state.State, reports []cluster.SeenReport) api.Heartbeat {
+// explainHeartbeat says why the timeout has its value. keptByMigrate is config.Config.KeepsTimeout.
+func explainHeartbeat(s *state.State, reports []cluster.SeenReport, keptByMigrate bool) api.Heartbeat {
 	h := api.Heartbeat{Mode: api.HeartbeatAuto}
 	if s.Heartbeat.Configured != cluster.AutoHeartbeatMin || s.Settings.Timeout != 0 {
 		h.Mode = api.HeartbeatFixed
@@ -117,6 +117,8 @@ func explainHeartbeat(s *state.State, reports []cluster.SeenReport) api.Heartbea
 		switch {
 		case r.MinHeartbeat > max(need, a.Floor) && s.Pair.Tiebreak.Mode == state.TiebreakRouted:
 			h.Why, h.FallsAfter = "tiebreak routed waits as long as keepalived", time.Time{}
+		case r.MinHeartbeat > max(need, a.Floor) && keptByMigrate && h.Mode == api.HeartbeatAuto:
+			h.Why, h.FallsAfter = "migrate has kept keepalived's timeout", time.Time{}
 		case r.MinHeartbeat > max(need, a.Floor):
 			h.Why, h.FallsAfter = "the guard of "+node.Name+" needs it", time.Time{}
 		case a.Floor > need, a.Floor == need && a.Falls.After(h.FallsAfter):

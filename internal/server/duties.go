@@ -34,9 +34,19 @@ func (srv *Server) findLacks(found *verdict.List, s *state.State) {
 		}
 		p := found.Add(verdict.FileLacks, n.Name, "the file of %s lacks %s", n.Name, lack)
 		p.Groups = in
-		p.Fix = hint.Say("copy %s of %s to /etc/raftvip/raftvip.conf on %s, with its scripts", lack.File, lack.Node, n.Name).
-			Run("adapt the priority, then run on "+n.Name, "raftvip reload")
+		p.Fix = filesForLack(lack, n.Name).Run("adapt the priority, then run on "+n.Name, "raftvip reload")
 	}
+}
+
+// filesForLack says what to copy. A migrated node reads keepalived's file where it is, and its replacement must do so too.
+func filesForLack(lack health.Lack, node string) hint.Hint {
+	switch {
+	case lack.MigratedHere:
+		return hint.Say("copy %s of %s over keepalived's file on %s, with its scripts", lack.File, lack.Node, node)
+	case lack.MigratedThere:
+		return hint.Say(`copy %s and the other files that "raftvip token create" lists on %s to the same paths on %s`, lack.File, lack.Node, node)
+	}
+	return hint.Say("copy %s of %s to /etc/raftvip/raftvip.conf on %s, with its scripts", lack.File, lack.Node, node)
 }
 
 // findOnlyInFile reports each owner whose file has an address that the cluster lacks. keepalived would serve it.

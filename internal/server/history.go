@@ -50,7 +50,12 @@ func (srv *Server) historyOf(t GroupView) (out []api.Move) {
 	for _, m := range srv.outages.Entries(t.Name, t.State().Moves) {
 		out = append(out, apiMove(m))
 	}
-	return outage.CountOnce(out)
+	out = outage.CountOnce(out)
+	if migrated := srv.File.Config().Stage != ""; !migrated {
+		return out
+	}
+	speaksVRRP := slices.ContainsFunc(t.State().Instances, func(in state.Instance) bool { return in.VRRP != "" })
+	return outage.WithoutIdleMoves(out, speaksVRRP)
 }
 
 func apiMove(m state.Move) api.Move {

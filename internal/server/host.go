@@ -5,12 +5,14 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/clientpath"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
 	"github.com/raftvip/raftvip/vip"
@@ -32,6 +34,7 @@ type Host interface {
 	LocalRoute(netip.Addr) (route string, found bool)
 	KeepalivedAtNextBoot(context.Context, []netip.Addr) []keepalived.Warning
 	KeepalivedDropIns() []string
+	UnitsOfProcesses(name string) map[int]string
 }
 
 // A ConflictListener is a *vip.ClaimListener.
@@ -93,4 +96,9 @@ func (Linux) Probe(ctx context.Context, s doctor.Subject, plan doctor.Plan) (_ d
 		return doctor.Probed{}, err
 	}
 	return doctor.Probe(ctx, plan)
+}
+
+// UnitsOfProcesses implements Host.
+func (Linux) UnitsOfProcesses(name string) map[int]string {
+	return service.UnitsOfProcesses(os.DirFS("/proc"), name)
 }

@@ -123,7 +123,8 @@ func (srv *Server) askAbout(ctx context.Context, s *state.State, n state.NodeRec
 	if err != nil {
 		return objection{member: n, held: slices.DeleteFunc(removals, placement.Removal.OnlyMoves), err: err}
 	}
-	return objection{member: n, held: filed.Holds(removals), path: display.Clean(filed.Path)}
+	held := filed.Holds(removals)
+	return objection{member: n, held: held, path: display.Clean(filed.FileOf(held))}
 }
 
 // explain names both files and the command. Every node shows the result, so it does not say "here".
@@ -131,7 +132,7 @@ func (srv *Server) explain(o objection) *api.PendingRemoval {
 	self, other, kept := srv.Node.Self().Name, o.member.Name, describeRemovals(o.held)
 	p := &api.PendingRemoval{
 		What: fmt.Sprintf("the cluster keeps %s, which %s on %s still has", kept, cmp.Or(o.path, "the file"), other),
-		Fix:  fmt.Sprintf("make the same change on %s, or take it back in %s on %s; then run there: raftvip reload", other, srv.File.Filed().Path, self),
+		Fix:  fmt.Sprintf("make the same change on %s, or take it back in %s on %s; then run there: raftvip reload", other, srv.File.Filed().FileOf(o.held), self),
 	}
 	if o.err != nil {
 		p.What = fmt.Sprintf("the cluster keeps %s, until the file of %s can be compared (%s)", kept, other, oneLine(o.err))

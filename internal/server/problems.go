@@ -61,6 +61,8 @@ func (srv *Server) judge(st *api.Status) {
 		findFailoverRisks(&found, s, srv.Node.Reports())
 		findPendingGroupMoves(&found, s)
 		srv.findUndelivered(&found, s)
+		srv.findMisdeliveries(&found, st.Groups, s)
+		findIdleMasterHook(&found, st.Node.Name, file, s)
 		srv.findCloudListeners(&found, s)
 		findPathProblems(&found, s, srv.Reports.Seen())
 	}

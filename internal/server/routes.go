@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
 	"github.com/raftvip/raftvip/internal/placement"
 )
@@ -21,9 +22,9 @@ import (
 // Routes registers the API. The control socket gets all of it, the node port only
 // what members ask of each other.
 func (srv *Server) Routes(node, control *http.ServeMux) {
-	api.Handle(control, api.PathStatus, func(ctx context.Context, _ struct{}) (api.Status, error) { return srv.Status(ctx), nil })
+	api.Handle(control, api.PathStatus, func(ctx context.Context, _ struct{}) (api.Status, error) { return withoutQueries(srv.Status(ctx)), nil })
 	api.HandlePeer(node, api.PathOwner, srv.ownership)
-	api.Handle(control, api.PathHistory, func(context.Context, struct{}) ([]api.Move, error) { return srv.History(), nil })
+	api.Handle(control, api.PathHistory, func(context.Context, struct{}) ([]api.Move, error) { return withoutQueries(srv.History()), nil })
 	control.HandleFunc("GET "+api.PathLease, srv.leases)
 	srv.DebugRoutes(control)
 	api.Handle(control, api.PathVIPs, func(ctx context.Context, _ struct{}) ([]api.VIP, error) { return srv.vips(ctx), nil })
@@ -264,4 +265,9 @@ func whileLeads(ctx context.Context, leads, sent func() bool, changed func() <-c
 		}
 	}()
 	return ctx, func() { cancel(nil); <-ended }
+}
+
+// withoutQueries hides the query of a check in what an older release has stored, or reports as a member.
+func withoutQueries[T any](v T) T {
+	return display.Rewritten(v, func(_, text string) string { return display.WithoutQueries(text) })
 }

@@ -38,12 +38,11 @@ func (srv *Server) serviceStop(ctx context.Context, in api.ServiceStopRequest) (
 		if !slices.Contains(names, in.Service) {
 			continue
 		}
-		slowMove := srv.File.Config().MovesSlowly(t.State().Instances)
-		if slowMove {
+		if service.OutwaitsRestart(t.State().Instances, srv.File.Config(), srv.Node.Known())(in.Service) {
 			srv.Services.Explain(ctx, in.Service) // a restart moves nothing
 		}
 		if view := t.Owner.View(); !view.Owning && !t.Group.Standing().Leading {
-			serves := !srv.Services.States([]string{in.Service}, false)[0].Failed()
+			serves := !srv.Services.States([]string{in.Service}, nil)[0].Failed()
 			out.Delivering = out.Delivering || serves && srv.awaitsProvider(t, confirmedOrFailed)
 		} else if !view.Postponed {
 			down := health.GroupReport{Services: srv.Services.Ranking(t.State().Instances)}.Failures().Down()
@@ -65,6 +64,7 @@ func (srv *Server) serviceStop(ctx context.Context, in api.ServiceStopRequest) (
 
 // findServiceProblems names what would let a dead service pass unnoticed.
 func (srv *Server) findServiceProblems(found *verdict.List, s *state.State) {
+	srv.findFailedServers(found, s)
 	if !slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return len(srv.servicesOf(t)) > 0 }) {
 		return
 	}
@@ -72,6 +72,20 @@ func (srv *Server) findServiceProblems(found *verdict.List, s *state.State) {
 	for _, r := range srv.Node.Reports() {
 		if n, ok := s.Nodes[r.NodeID]; ok && !n.Witness && r.Level < state.ServicesLevel {
 			found.Add(verdict.ServiceIgnored, n.Name, "%s runs an older raftvip, which keeps or takes the addresses although a tracked service is down", n.Name)
+		}
+	}
+}
+
+// findFailedServers names the untracked services that a node would need as the owner, and that have failed there.
+func (srv *Server) findFailedServers(found *verdict.List, s *state.State) {
+	reports := srv.Reports.Seen()
+	for _, n := range s.SortedNodes() {
+		for _, t := range srv.Daemon.Groups() {
+			for _, b := range reports[n.ID].In(t.ID).Untracked.Failed {
+				if alive(reports[n.ID]) && state.CheckService(b.Service) == nil { // the name goes into a command
+					found.AddFailedServer(n.Name, b.Service, b.Addr).Groups = []string{t.Name}
+				}
+			}
 		}
 	}
 }

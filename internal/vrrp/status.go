@@ -48,6 +48,7 @@ func (p *virtualRouter) status(names map[netip.Addr]string) api.VirtualRouter {
 		}
 		v.Demoted, v.StaysBackup, v.HasMasterHook = p.demotion.active(), p.staysBackup(), p.mayStartServices
 		v.Period, v.Continuing = p.tenure.ended, p.tenure.held && !v.Up && p.succeeds
+		v.Inherited = p.inherited && v.Period == 0
 	}
 	if p.fault != "" {
 		v.State, v.Why, v.Up, v.Deaf = "fault", p.fault, false, true

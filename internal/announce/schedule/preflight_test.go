@@ -44,3 +44,24 @@ func TestThrottledPreflightKeepsTheVerdict(t *testing.T) {
 		}
 	}
 }
+
+func TestReloadDuringAPreflightAsksForAnother(t *testing.T) {
+	settings := Settings{Timing: Timing{Preflight: 5 * time.Minute}}
+	for reload, want := range map[[2]bool]int{{true, false}: 1, {false, true}: 1, {false, false}: 0} {
+		n := node{t: t}
+		n.step(Configure{Settings: settings})
+		open := n.step(Tick{}).Send[0]
+		n.step(Configure{Settings: settings, Replaced: reload[0], BesideChanged: reload[1]})
+		n.step(Reply{To: open, Answer: message.Answer{OK: true}})
+		again := n.step(Tick{}).Send
+		if len(again) != want {
+			t.Fatalf("after the reload %v, the next checks are %v; want %d", reload, again, want)
+		}
+		for _, r := range again {
+			n.step(Reply{To: r, Answer: message.Answer{OK: true}})
+		}
+		if more := n.step(Tick{}).Send; len(more) > 0 {
+			t.Errorf("after the reload %v, the checks go on with %v", reload, more)
+		}
+	}
+}

@@ -61,7 +61,7 @@ func (s State) Step(now time.Duration, in Input) (State, Output) {
 func (s *State) configure(in Configure) {
 	s.settings = in.Settings
 	if in.Replaced || in.BesideChanged {
-		s.preflight.at = 0
+		s.preflight.at, s.preflight.outdated = 0, s.preflight.open
 	}
 	if in.Replaced {
 		s.revision++

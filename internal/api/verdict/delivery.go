@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/hint"
 )
 
 // pendingMoves finds the owners that a cloud provider has not confirmed yet.
@@ -30,6 +31,13 @@ func pendingMoves(j *judge) {
 			j.Add(kind, n.Name, "not verified: %s has not confirmed the move of %s to %s; %s", a.Announcer, firstOf(a), n.Name, meanwhile).Groups = groups
 		}
 	}
+}
+
+// AddMisdelivery reports a group of a routed pair whose clients reach only the standby.
+func (l *List) AddMisdelivery(owner, group string) {
+	p := l.Add(deliveredElsewhere, owner, "the network delivers to the standby, not to the owner %s", owner)
+	p.Groups = []string{group}
+	p.Fix = hint.Say(`%s repeats its master hook; if this lasts, check the provider, and "journalctl -u raftvip" on %[1]s`, owner)
 }
 
 // stillAnswers reports whether an earlier holder serves the clients that the provider sends to it.
@@ -63,7 +71,7 @@ func firstOf(a api.Announcer) string {
 // DeliveryOutage reports whether a problem says that the network has taken the addresses from their owner.
 func DeliveryOutage(p api.Problem) bool { return p.Code == deliveredElsewhere.code }
 
-// doubtOwnOutages is for a cloud's owner that is cut off. Its faults say nothing about the clients of its peer.
+// doubtOwnOutages is for an owner that would not notice a takeover. Its faults say nothing about the clients of its peer.
 func (j *judge) doubtOwnOutages() {
 	found := j.List
 	j.List = nil

@@ -81,7 +81,7 @@ func hooks(j *judge) {
 		}
 		switch {
 		case !h.Failed():
-		case h.Hook == "notify_master" && (master || len(owned) > 0):
+		case (h.Hook == "notify_master" || h.Hook == "notify" && h.State == "MASTER") && (master || len(owned) > 0):
 			j.addFailedMasterHook(j.Node.Name, name, h.Result, h.Output).Groups = owned
 		default:
 			j.Add(hookFailed, j.Node.Name, "%s %s%s", name, h.Result, afterColon(h.Output))

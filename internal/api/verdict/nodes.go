@@ -118,7 +118,7 @@ func (j *judge) judgeDrops(n api.Node) {
 	}
 	p := j.Add(standbyDrops, n.Name, "%s: its guard keeps dropping packets of a virtual address that it does not own", n.Name)
 	if j.Tiebreak.IsRouted() {
-		p.Fix = hint.Say("the network delivers to %s, or did so until lately; if this lasts, "+
-			`check the provider, and run the owner's hook again (docs/hooks.md, "Run a hook again")`, n.Name)
+		p.Fix = hint.Say("the network delivers to %s, or did so until lately; "+
+			"if the owner gets no clients, it repeats its master hook once the provider has had two minutes", n.Name)
 	}
 }

@@ -94,6 +94,9 @@ func (j *judge) unowned(leaderless bool) (groups []api.Group, names [][]string) 
 // noneEligible reports whether the members' reports rule out any owner. A follower that has not
 // asked the leader learns of an outage this way.
 func (j *judge) noneEligible(g api.Group) bool {
+	if j.peerAway() && j.Tiebreak.IsRouted() && j.Tiebreak.Away.MayServe {
+		return false
+	}
 	return j.member(j.Cluster.Leader).Alive && !slices.ContainsFunc(g.Nodes, func(n api.GroupNode) bool { return n.Eligible })
 }
 

@@ -101,6 +101,9 @@ func (j *judge) unfinishedHooks() (clauses []string) {
 		for _, h := range n.MasterHooks {
 			owns := slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Name == h.Group && g.Owner == n.Name })
 			clause := h.Hook + " is still running on " + n.Name
+			if h.Phase == api.HookWaiting {
+				clause = h.Hook + " waits for its turn on " + n.Name
+			}
 			if j.Tiebreak.IsRouted() && owns && !slices.Contains(clauses, clause) {
 				clauses = append(clauses, clause)
 			}
@@ -120,7 +123,21 @@ func (j *judge) otherMaster(instance string) string {
 			return "the VRRP router " + v.Master.Address.String()
 		}
 	}
+	if j.witnessKnowsMaster(instance) {
+		return "a VRRP router"
+	}
 	return ""
+}
+
+// witnessKnowsMaster reports whether this node is a witness, which hears no VRRP, and a member hears a master of an
+// instance. That master is no member if the instance's group has no owner.
+func (j *judge) witnessKnowsMaster(instance string) bool {
+	hears := func(n api.GroupNode) bool {
+		return slices.Contains(n.VRRPBackupOf, instance) && !slices.Contains(n.NoVRRPMasterOf, instance) && j.member(n.Name).Alive
+	}
+	return j.member(j.Node.Name).Role == "witness" && slices.ContainsFunc(j.Groups, func(g api.Group) bool {
+		return g.Owner == "" && !g.Unknown && includes(g, instance) && slices.ContainsFunc(g.Nodes, hears)
+	})
 }
 
 // named names one or more addresses in a few words.

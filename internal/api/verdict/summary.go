@@ -35,7 +35,8 @@ const (
 var effects = map[*Kind]effect{
 	noOwner: stated, noneEligible: stated, twoOwners: stated, addressDown: stated, vrrpAddressDown: stated, ownerUnselected: stated,
 	ownerUnknown: stated, vrrpNoOwner: stated, vrrpOwnerUnknown: stated, vrrpPeerUnselected: stated, OnlyInFile: stated,
-	SecondCluster: contested, strayCopy: contested, addressConflict: contested, deliveredElsewhere: contested,
+	keepalivedBeside: stated,
+	SecondCluster:    contested, strayCopy: contested, addressConflict: contested, deliveredElsewhere: contested,
 	OwnerPortTranslated: partial, ARPIgnored: doubtful, AddressUnanswered: doubtful, moveUnconfirmed: doubtful,
 }
 

@@ -2,6 +2,7 @@ package verdict
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -90,4 +91,12 @@ func (j *judge) judgePort(g api.Group, n api.GroupNode, port api.Port) {
 	p := j.Add(kind, node, "port %d of %s on %s has stopped answering %s: %s", port.Number, port.Host, where, port.From, port.Detail)
 	p.Groups = []string{g.Name}
 	p.Fix = hint.Say("check the firewalls of %s and %s", node, port.From).Run("if the port is closed to "+port.From+" on purpose, run", acceptClosed(port))
+}
+
+// AddFailedServer reports an untracked service that has failed on a node, and that another node runs on a virtual address.
+func (l *List) AddFailedServer(node, service string, at netip.AddrPort) *api.Problem {
+	p := l.Add(serviceDown, node, "service %s has failed on %s, and clients need it on %s", service, node, at)
+	p.Fix = hint.Say(`if it is not meant to run on %s, run "systemctl reset-failed %s" there, and otherwise read "journalctl -n 30 -u %[2]s"`, node, service).
+		Run("if it cannot bind the address, in a root shell on every node, run", api.Service{Name: service, Unbound: at.String()}.BindCommand())
+	return p
 }

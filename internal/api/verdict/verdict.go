@@ -45,6 +45,10 @@ func Judge(st *api.Status, now time.Time, found List) {
 	}
 	nextSteps(&j)
 	markPlanned(&j)
+	if st.Config.Passive { // the node hears no VRRP, so the rules have judged an owner that may be a backup
+		j.List = nil
+		j.Add(keepalivedBeside, st.Node.Name, "%s: keepalived has the instances on %s, because a migration or its undoing has not finished", CannotTell, st.Node.Name)
+	}
 	slices.SortStableFunc(j.List, func(a, b api.Problem) int { return slices.Index(codes, a.Code) - slices.Index(codes, b.Code) })
 	st.Problems = []api.Problem{}
 	byCode := make(map[string][]api.Problem)

@@ -211,6 +211,12 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"owner-unknown", 6, "unknown", all(unknown, func(s status) { s.Nodes[0].Dropping = true })},
 		{"state-diverged", 1, "degraded: IDENTITY PROBLEM: lb2 has diverged", func(s status) { s.Findings = []identity.Finding{{Node: "id-lb2", Kind: identity.FindingDiverged}} }},
 		{"notify-master-failed", 0, "degraded: notify_master of web timed out on the owner lb1", func(s status) { s.Hooks = []api.Hook{{Hook: "notify_master", Name: "web", Result: "timed out"}} }},
+		{"notify-master-failed", 0, "degraded: notify of web timed out", func(s status) {
+			s.Hooks = []api.Hook{{Hook: "notify", State: "MASTER", Name: "web", Result: "timed out"}}
+		}},
+		{"hook-failed", 0, well, func(s status) {
+			s.Hooks = []api.Hook{{Hook: "notify", State: "BACKUP", Name: "web", Result: "timed out"}}
+		}},
 		{"notify-master-failed", 0, "degraded: notify_master of web timed out", func(s status) {
 			s.Hooks = []api.Hook{{Hook: "notify_master", Name: "web", Result: "timed out", Running: true, Retry: true, At: now}}
 		}},
@@ -225,6 +231,7 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"", 0, "healthy: the VRRP router 192.0.2.2 serves 192.0.2.10", alone(api.VirtualRouter{Master: peer, Entitled: true})},
 		{"vrrp-backup-unknown", 0, well, alone(api.VirtualRouter{Up: true, Priority: 150, LastMaster: peer})},
 		{"owner-service-down vrrp-backup-unknown", 0, "outage", all(alone(api.VirtualRouter{Up: true, Priority: 99, Demoted: true, LastMaster: peer}), dead)},
+		{"keepalived-beside", 0, "degraded: this node cannot tell who serves: keepalived has", func(s status) { s.Config.Passive, s.Nodes[0].Drained = true, true }},
 		{"migration-unfinished", 0, well, func(s status) { s.Config.Migrating = true }},
 		{"vrrp-stays-backup", 0, "healthy: the VRRP router 192.0.2.2 serves", alone(api.VirtualRouter{Master: peer, Entitled: true, StaysBackup: true})},
 		{"vrrp-peer-unselected", 0, "degraded: the VRRP router 192.0.2.2 serves 192.0.2.10, but script chk selects lb1",

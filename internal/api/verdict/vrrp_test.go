@@ -93,3 +93,26 @@ func TestStatusAsksToWaitForAStartupDelay(t *testing.T) {
 		}
 	}
 }
+
+func TestWitnessBelievesAnyNodeThatHearsAVRRPMaster(t *testing.T) {
+	for name, tt := range map[string]struct {
+		hears, alive bool
+		want         api.HealthState
+	}{
+		"a drained node hears one": {true, true, api.Degraded},
+		"no node hears one":        {false, true, api.Outage},
+		"that node has died":       {true, false, api.Outage},
+	} {
+		st := healthy()
+		g := &st.Groups[0]
+		st.Node.Name, st.Nodes[1].Alive, g.Owner, g.State = "w", tt.alive, "", "standby"
+		g.Nodes[0].Eligible, g.Nodes[1].Eligible, g.Nodes[1].VRRPBackupOf = false, false, []string{"web"}
+		if !tt.hears {
+			g.Nodes[1].NoVRRPMasterOf = []string{"web"}
+		}
+		Judge(&st, time.Now(), nil)
+		if st.Health.State != tt.want || strings.Contains(st.Health.Summary, "a VRRP router serves") != (tt.want != api.Outage) {
+			t.Errorf("%s: status says %+v, want %s", name, st.Health, tt.want)
+		}
+	}
+}

@@ -74,7 +74,7 @@ func TestPlanCarriesWhatTheOperatorHasAddedToTheUnit(t *testing.T) {
 		},
 		"another user": {files: files{override: "[Service]\nUser=vrrp\nExecStartPre=/bin/true\nLimitCORE=0\n"}, left: "User=, ExecStartPre=, LimitCORE=\n"},
 	} {
-		onBackup(t, name, instance, func(t *testing.T, h *fakeHost) {
+		onBackupInPlace(t, name, instance, func(t *testing.T, h *fakeHost) {
 			h.write(configfile.DefaultConfigPath, "raft {\nheartbeat_timeout 3s\n}\n")
 			h.write(packagedUnit, packaged)
 			h.write(options, "# A=b\nDAEMON_ARGS=\"\"\n")

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,34 +42,61 @@ var advertFilter = []bpf.Instruction{
 	bpf.RetConstant{Val: 0},
 }
 
-// HearMaster uses a packet socket, which also sees what the firewall or a virtual MAC interface would take.
-func (thisHost) HearMaster(ctx context.Context, instances []*config.Instance, ignore func(netip.Addr) bool) (netip.Addr, error) {
-	filter, err := bpf.Assemble(advertFilter)
+// sentFilter is advertFilter for the packets that this machine sends.
+var sentFilter = slices.Concat(advertFilter[:1], []bpf.Instruction{bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.PACKET_OUTGOING, SkipTrue: 10}}, advertFilter[2:])
+
+// capture passes the IP packets that pass a filter to found, until that returns true or ctx ends. It uses a packet
+// socket, which also sees what the firewall or a virtual MAC interface would take.
+func capture(ctx context.Context, program []bpf.Instruction, found func(ip []byte) bool) error {
+	filter, err := bpf.Assemble(program)
 	if err != nil {
-		return netip.Addr{}, err
+		return err
 	}
 	conn, err := packet.Listen(&net.Interface{}, packet.Datagram, unix.ETH_P_ALL, &packet.Config{Filter: filter})
 	if err != nil {
-		return netip.Addr{}, err
+		return err
 	}
 	defer conn.Close()
-	members, unjoined := joinGroups(instances)
-	for _, member := range members {
-		defer member.Close()
-	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) }) // it fails only after the close
 	defer stop()
 	for buf := make([]byte, 1<<16); ; {
 		n, _, err := conn.ReadFrom(buf)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			return netip.Addr{}, unjoined
-		} else if err != nil {
-			return netip.Addr{}, err
+			return nil
 		}
-		if sender, found := masterIn(buf[:n], instances); found && !ignore(sender) {
-			return sender, nil
+		if err != nil || found(buf[:n]) {
+			return err
 		}
 	}
+}
+
+func (thisHost) HearMaster(ctx context.Context, instances []*config.Instance, ignore func(netip.Addr) bool) (master netip.Addr, _ error) {
+	members, unjoined := joinGroups(instances)
+	for _, member := range members {
+		defer member.Close()
+	}
+	err := capture(ctx, advertFilter, func(ip []byte) bool {
+		if sender, found := masterIn(ip, instances); found && !ignore(sender) {
+			master = sender
+		}
+		return master.IsValid()
+	})
+	if master.IsValid() {
+		return master, nil
+	}
+	return master, cmp.Or(err, unjoined)
+}
+
+func (thisHost) Advertised(ctx context.Context, instances []*config.Instance) (names []string, _ error) {
+	err := capture(ctx, sentFilter, func(ip []byte) bool {
+		for i, in := range instances {
+			if _, sent := masterIn(ip, instances[i:i+1]); sent && !slices.Contains(names, in.Name) {
+				names = append(names, in.Name)
+			}
+		}
+		return len(names) == len(instances)
+	})
+	return names, err
 }
 
 // joinGroups makes the network deliver the instances' multicast groups while the sockets are open.

@@ -45,6 +45,7 @@ type fakeUnit struct{ active, enabled bool }
 type fakeHost struct {
 	t    *testing.T
 	root string
+	fakePlace
 
 	old, own, haproxy fakeUnit
 	// loaded is keepalived's drop-in as of the last daemon-reload.
@@ -68,6 +69,8 @@ type fakeHost struct {
 	closed    []doctor.Filter
 	lan       LAN
 	register  error
+	// drops is true if keepalived's firewall rule comes with the virtual address.
+	drops bool
 	// failing names a script that fails, and tried lists those that have run.
 	failing string
 	tried   []string
@@ -77,8 +80,10 @@ type fakeHost struct {
 	spoil func(*api.Status)
 
 	// steps are the requests that change something. The first one that equals failAt fails.
-	steps     []string
-	failAt    string
+	steps  []string
+	failAt string
+	// onStep has what happens at a step.
+	onStep    map[string]func()
 	out, talk strings.Builder
 }
 
@@ -99,7 +104,8 @@ func (h *fakeHost) migration(o Options) *Migration {
 	h.steps = nil
 	h.out.Reset()
 	h.talk.Reset()
-	return &Migration{Options: o, Host: h, Out: &h.out, Progress: &h.talk, Call: h.call, Systemctl: h.systemctl, Enrol: h.enrol}
+	return &Migration{Options: o, Host: h, Out: &h.out, Progress: &h.talk, Call: h.call, Systemctl: h.systemctl, Enrol: h.enrol,
+		ChooseTiebreak: func(context.Context) error { return h.step("tiebreak") }}
 }
 
 func (h *fakeHost) run(o Options) error  { return h.migration(o).Run(h.t.Context()) }
@@ -127,6 +133,11 @@ func (h *fakeHost) Addresses() ([]netip.Addr, error) {
 	return h.addresses, nil
 }
 
+// AddressesOf gives every interface an address of its own.
+func (h *fakeHost) AddressesOf(string) ([]netip.Addr, error) {
+	return []netip.Addr{netip.MustParseAddr("198.18.0.1")}, nil
+}
+
 func (h *fakeHost) Platform() machine.Platform { return h.cloud }
 
 func (h *fakeHost) LAN(context.Context, *config.Config, *config.Instance, string) (LAN, error) {
@@ -139,6 +150,8 @@ func (h *fakeHost) HearMaster(ctx context.Context, _ []*config.Instance, _ func(
 }
 
 func (h *fakeHost) Answered(context.Context, string, netip.Addr) (bool, error) { return false, nil }
+
+func (h *fakeHost) Drops(context.Context, string, netip.Addr) (bool, error) { return h.drops, nil }
 
 func (h *fakeHost) ReadRegister(context.Context, *config.Config, string) error { return h.register }
 
@@ -158,6 +171,9 @@ func (h *fakeHost) Check(_ context.Context, c *config.Config) (r check.Report, _
 func (h *fakeHost) step(words ...string) error {
 	step := strings.ReplaceAll(strings.TrimSpace(strings.Join(words, " ")), ".service", "")
 	h.steps = append(h.steps, step)
+	if happen := h.onStep[step]; happen != nil {
+		happen()
+	}
 	if step == h.failAt {
 		h.failAt = ""
 		return errInjected
@@ -172,6 +188,8 @@ func (h *fakeHost) systemctl(_ context.Context, args ...string) (string, error) 
 		u = &h.own
 	case "haproxy.service":
 		u = &h.haproxy
+	case guardUnit:
+		return "", h.guardVerb(verb)
 	}
 	if verb == "show" {
 		return h.property(u, args[3]), nil
@@ -189,15 +207,19 @@ func (h *fakeHost) systemctl(_ context.Context, args ...string) (string, error) 
 	switch {
 	case verb == "daemon-reload":
 		h.loaded = h.read(dropInFile)
+	case verb == "try-reload-or-restart":
+		h.oldReads()
 	case u.active || verb != "start" && verb != "restart" && !(verb == "enable" && now):
 	case u == &h.own:
-		u.active = true
+		u.active, h.passive = true, h.succession() != nil
 	case strings.Contains(h.loaded, "AssertPathExists"):
 		return "", errors.New("assertion failed")
 	default:
 		u.active, h.checkOnly = true, strings.Contains(h.loaded, "--check")
+		h.oldReads()
 	}
-	if h.own.active && h.old.active && !h.checkOnly {
+	beside := h.passive || exists(h.migrationOf().runtimeDropIn())
+	if h.own.active && h.old.active && !h.checkOnly && !beside {
 		h.t.Errorf("raftvip and keepalived's VRRP both run after %q", h.steps)
 	}
 	return "", nil
@@ -215,13 +237,13 @@ func (h *fakeHost) property(u *fakeUnit, name string) string {
 	}[name]
 }
 
-func (h *fakeHost) enrol(_ context.Context, token string) error {
+func (h *fakeHost) enrol(_ context.Context, token string, drained bool) error {
 	if err := h.step("enrol", token); err != nil {
 		return err
 	}
 	h.write(identity, "{}")
 	if token != "" {
-		h.paired, h.serves = true, h.serves && !h.peerPreempts
+		h.paired, h.drained, h.serves = true, drained, h.serves && (drained || !h.peerPreempts)
 	}
 	return nil
 }
@@ -229,6 +251,9 @@ func (h *fakeHost) enrol(_ context.Context, token string) error {
 func (h *fakeHost) call(_ context.Context, path string, in, out any) error {
 	if !h.own.active {
 		return errors.New("the daemon is not running")
+	}
+	if answered, err := h.callInPlace(in); answered {
+		return err
 	}
 	switch in := in.(type) {
 	case api.TokenRequest:
@@ -272,6 +297,13 @@ func (h *fakeHost) status() (st api.Status) {
 			st.VRRP[0].Master.Node = "there"
 		}
 	}
+	if h.inPlace && h.serves {
+		st.Groups[0].Addresses[0].State = "present"
+		for i := range st.VRRP {
+			st.VRRP[i].Up, st.VRRP[i].Master = true, nil
+		}
+	}
+	h.describePlace(&st)
 	if h.spoil != nil {
 		h.spoil(&st)
 	}

@@ -71,6 +71,7 @@ func onSite(t *testing.T, name string, layout slips.Layout, more string, test fu
 			peers := ""
 			for i, root := range roots {
 				h := &fakeHost{t: t, root: root, old: fakeUnit{true, true}, properties: map[string]string{}}
+				h.inPlace = !layout.Moves
 				s.machines = append(s.machines, &siteMachine{fakeHost: h, site: s, number: i})
 				peers += s.machines[i].address().String() + "\n"
 			}
@@ -95,22 +96,28 @@ func (m *siteMachine) name() string { return fmt.Sprint("lb", 1+m.number) }
 
 func (m *siteMachine) runs() bool { return m.own.active && m.cluster != nil }
 
-// owner returns the running member with the best priority, or nil.
+// owner returns the running member with the best priority, or nil. A passive or drained one comes last.
 func (c *fakeCluster) owner() (best *siteMachine) {
+	rank := func(m *siteMachine) int {
+		if m.passive || m.drained {
+			return len(m.site.machines) + m.number
+		}
+		return m.number
+	}
 	for _, m := range c.members {
-		if m.runs() && (best == nil || m.number < best.number) {
+		if m.runs() && (best == nil || rank(m) < rank(best)) {
 			best = m
 		}
 	}
 	return best
 }
 
-func (m *siteMachine) owns() bool { return m.runs() && m.cluster.owner() == m }
+func (m *siteMachine) owns() bool { return m.runs() && !m.passive && m.cluster.owner() == m }
 
 func (m *siteMachine) speaksVRRP() bool { return m.old.active || m.owns() && m.cluster.vrrp }
 
 func (m *siteMachine) takesOver() bool {
-	return m.owns() && m.cluster.vrrp && slices.ContainsFunc(m.cluster.members, func(o *siteMachine) bool { return !o.votes })
+	return m.owns() && m.cluster.vrrp && slices.ContainsFunc(m.cluster.members, func(o *siteMachine) bool { return !o.votes && !o.drained })
 }
 
 // elect brings the VRRP master up to date.
@@ -166,13 +173,14 @@ func (m *siteMachine) systemctl(ctx context.Context, args ...string) (string, er
 	if err := ctx.Err(); err != nil {
 		return "", err
 	}
+	m.serves = m.answers()
 	out, err := m.fakeHost.systemctl(ctx, args...)
 	m.votes = m.votes || m.runs()
 	m.site.elect()
 	return out, err
 }
 
-func (m *siteMachine) enrol(ctx context.Context, o Options, token string, talk io.Writer) error {
+func (m *siteMachine) enrol(ctx context.Context, o Options, token string, drained bool, talk io.Writer) error {
 	c := &fakeCluster{vrrp: true, tokens: map[string]time.Time{}}
 	if o.Peer != "" {
 		fmt.Fprintf(talk, "asking %s ...\n", o.Peer)
@@ -192,6 +200,7 @@ func (m *siteMachine) enrol(ctx context.Context, o Options, token string, talk i
 		delete(c.tokens, token)
 	}
 	m.write(identity, "{}")
+	m.drained, m.leads = drained && o.Peer != "", false
 	m.cluster, m.votes, m.heard, c.members = c, false, nil, append(c.members, m)
 	return nil
 }
@@ -205,6 +214,9 @@ func (m *siteMachine) call(ctx context.Context, path string, in, out any) error 
 	}
 	c := m.cluster
 	defer m.site.elect()
+	if answered, err := m.callInPlace(in); answered {
+		return err
+	}
 	switch path {
 	case api.PathStatus:
 		*out.(*api.Status) = m.status()
@@ -236,6 +248,7 @@ func (c *fakeCluster) newToken(ttl time.Duration) string {
 }
 
 func (m *siteMachine) status() (st api.Status) {
+	defer m.describePlace(&st)
 	c, address := m.cluster, api.Address{Prefix: virtualIP, Instance: "V", State: "absent"}
 	if m.answers() {
 		address.State = "present"
@@ -305,7 +318,8 @@ func (s *fakeSite) Interrupt(machine int, line, text string) slips.Result {
 	defer cancel()
 	w := &terminal{at: text, cancel: cancel}
 	migration := &Migration{Options: o, Host: m, Out: w, Progress: w, Call: m.call, Systemctl: m.systemctl,
-		Enrol: func(ctx context.Context, token string) error { return m.enrol(ctx, o, token, w) }}
+		Enrol:          func(ctx context.Context, token string, drained bool) error { return m.enrol(ctx, o, token, drained, w) },
+		ChooseTiebreak: func(ctx context.Context) error { return ctx.Err() }}
 	command := migration.Run
 	if has("--undo") {
 		command = migration.Undo

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"strconv"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -155,7 +157,19 @@ func (m *Migration) conclude(ctx context.Context, complete bool) error {
 		fmt.Fprintf(m.Out, "To let the provider's API move the addresses, follow %s, and run: raftvip set --cloud %s\n", cloud.Page(), cloud.Driver())
 	}
 	m.offerTracking(ctx, c.Status)
+	if m.old.InPlace {
+		fmt.Fprintln(m.Out, drillOffer(m.file))
+	}
 	return nil
+}
+
+// drillOffer ends a migration that has tested no failover.
+func drillOffer(c *config.Config) string {
+	if h, risky := promotion(c); risky {
+		return fmt.Sprintf("No hook has run under raftvip yet. A drill moves the addresses there and back, and runs %s (%s) each time.\n"+
+			"When your application can bear two switchovers, run: raftvip drill", h.Keyword, h.Pos)
+	}
+	return "No address has moved under raftvip yet. To test that, with two moves that end open connections, run: raftvip drill"
 }
 
 // offerTracking suggests tracking a service that only a check watches.
@@ -164,13 +178,21 @@ func (m *Migration) offerTracking(ctx context.Context, st api.Status) {
 	for _, s := range self(st).Services {
 		tracked = append(tracked, s.Name)
 	}
-	runs := func(name string) bool {
-		state, err := m.property(ctx, name+".service", "ActiveState")
-		return err == nil && state == "active" // the migration has succeeded in any case
+	finder := units.Finder{
+		Units: func(process string) map[int]string {
+			return units.UnitsOfProcesses(os.DirFS(m.Host.Path("/proc")), process)
+		},
+		// A failed question only costs the offer: the migration has succeeded in any case.
+		Show: func(name string) (int, bool) {
+			state, _ := m.property(ctx, name+".service", "ActiveState")
+			main, _ := m.property(ctx, name+".service", "MainPID")
+			pid, _ := strconv.Atoi(main)
+			return pid, state == "active"
+		},
 	}
 	// m.file speaks VRRP, which would rule out draining.
 	finished, _ := config.LoadBytes(configfile.MigratedPath, m.conf(), config.System(config.Options{Stage: config.StageDone, KeepsName: m.old.Alias}))
-	for _, o := range units.Offers(cmp.Or(finished, m.file), tracked, runs) {
+	for _, o := range units.Offers(cmp.Or(finished, m.file), tracked, finder.ServiceOf) {
 		fmt.Fprintf(m.Out, "note: %s; if you want that, run: %s\n", o.Gain, o.Command)
 	}
 }
@@ -181,15 +203,20 @@ func (m *Migration) invite(ctx context.Context, c census) error {
 	if err := m.Call(ctx, api.PathToken, api.TokenRequest{TTL: time.Hour, Uses: 1}, &token); err != nil {
 		return err
 	}
-	next := invitation{token: token.Text, digest: digest(m.file), naming: namingOf(m.file), masters: c.mastersToPassOn()}
+	next := invitation{token: token.Text, digest: digest(m.file), naming: namingOf(m.file), masters: c.mastersToPassOn(), inPlace: true}
 	barred := barredOn(m.file, append(others(c.Status), self(c.Status)))
 	for _, in := range barred {
 		next.barred = append(next.barred, numberOf(m.file, in))
 	}
-	m.tell(append(pauseNotices(barred, c.Node.Name), visitNotices(self(c.Status))...)...)
+	if !m.old.InPlace {
+		m.tell(append(pauseNotices(barred, c.Node.Name), visitNotices(self(c.Status))...)...)
+	}
 	flags := ""
 	if m.Force && len(m.failoverLosses()) > 0 {
 		flags = " --force"
+	}
+	if m.AllowMove && !m.old.InPlace {
+		flags += " --allow-move"
 	}
 	if m.old.Alias {
 		flags += " --keep-name"

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
@@ -21,6 +22,7 @@ type Host interface {
 	UnprivilegedKeepalived() []keepalived.Process
 	// Addresses omits loopback, where a real server of LVS has the virtual address permanently.
 	Addresses() ([]netip.Addr, error)
+	AddressesOf(link string) ([]netip.Addr, error)
 	// Platform names the cloud that the machine runs in if it ignores ARP, or is "".
 	Platform() machine.Platform
 	// Check runs the checks of a configuration until each has a result.
@@ -36,6 +38,17 @@ type Host interface {
 	HearMaster(ctx context.Context, instances []*config.Instance, ignore func(netip.Addr) bool) (netip.Addr, error)
 	// Answered reports whether another machine answers for an address on an interface.
 	Answered(ctx context.Context, link string, addr netip.Addr) (bool, error)
+	// Drops reports whether this machine's firewall drops the packets to one of its addresses on an interface.
+	Drops(ctx context.Context, link string, addr netip.Addr) (bool, error)
+	// Advertised returns those instances for which this machine sends an advertisement before ctx ends.
+	Advertised(ctx context.Context, instances []*config.Instance) ([]string, error)
+	// Scripts returns the scripts that the processes of a keepalived run. Kill ends those processes at once.
+	Scripts(daemon []int) ([]Script, error)
+	Kill(daemon []int) error
+	// Cover makes a file read as another text until Uncover or the next boot. CanCover says why services would not see that.
+	Cover(path string, text []byte) error
+	Uncover(path string) error
+	CanCover() error
 	// ReadRegister tests whether this machine can read a register.
 	ReadRegister(ctx context.Context, c *config.Config, location string) error
 }
@@ -53,18 +66,33 @@ func (thisHost) UnprivilegedKeepalived() []keepalived.Process { return keepalive
 
 func (thisHost) Platform() machine.Platform { return machine.OnPlatform() }
 
-func (thisHost) Addresses() (all []netip.Addr, err error) {
+func (thisHost) Addresses() ([]netip.Addr, error) {
 	links, err := net.Interfaces()
+	if err != nil {
+		return nil, err
+	}
+	return addressesOf(slices.DeleteFunc(links, func(link net.Interface) bool { return link.Flags&net.FlagLoopback != 0 })...)
+}
+
+func (thisHost) AddressesOf(name string) ([]netip.Addr, error) {
+	link, err := net.InterfaceByName(name)
+	if err != nil {
+		return nil, err
+	}
+	return addressesOf(*link)
+}
+
+func addressesOf(links ...net.Interface) (all []netip.Addr, _ error) {
 	for _, link := range links {
 		addrs, err := link.Addrs()
 		if err != nil {
 			return nil, err
 		}
 		for _, a := range addrs {
-			if p, err := netip.ParsePrefix(a.String()); err == nil && link.Flags&net.FlagLoopback == 0 {
+			if p, err := netip.ParsePrefix(a.String()); err == nil {
 				all = append(all, p.Addr())
 			}
 		}
 	}
-	return all, err
+	return all, nil
 }

@@ -22,6 +22,8 @@ type invitation struct {
 	// masters are the VRRP masters outside the cluster that the inviting machine has heard. Older releases take them
 	// for the numbers of no instance.
 	masters []netip.Addr
+	// inPlace means that the cluster lets a drained machine join without preempting it.
+	inPlace bool
 	// naming comes last in the text, where older releases take it for the number of no instance.
 	naming naming
 }
@@ -29,7 +31,7 @@ type invitation struct {
 // A naming has separate digests of the instances' names, and of all else about them.
 type naming struct{ names, rest string }
 
-const invitationMark, namingMark = "+", "."
+const invitationMark, namingMark, inPlaceMark = "+", ".", ":"
 
 func parseInvitation(text string) (in invitation) {
 	parts := strings.Split(strings.TrimSpace(text), invitationMark)
@@ -45,12 +47,16 @@ func parseInvitation(text string) (in invitation) {
 			in.masters = append(in.masters, master)
 		}
 	}
+	in.inPlace = slices.Contains(in.barred, inPlaceMark)
 	in.barred = slices.DeleteFunc(in.barred, func(part string) bool { return strings.ContainsAny(part, ".:") })
 	return in
 }
 
 func (in invitation) String() string {
 	parts := append([]string{in.token, in.digest}, in.barred...)
+	if in.inPlace {
+		parts = append(parts, inPlaceMark)
+	}
 	for _, master := range in.masters {
 		parts = append(parts, master.String())
 	}

@@ -24,10 +24,6 @@ func keywordNotices(c *config.Config, checkerStays bool) (all []notice) {
 		if in.VRRP == nil {
 			continue
 		}
-		if _, accepts := c.Written["vrrp_instance "+in.Name+"/accept"]; in.VRRP.Strict && !accepts && !in.NoAccept {
-			add(in.Pos, notice{"with vrrp_strict, keepalived can drop the packets to the addresses of " + in.Name + ", and raftvip accepts them",
-				`if no service of this machine may be reached there, write "no_accept" into that instance`})
-		}
 		if in.VRRP.TrackSource && c.Staged(in) {
 			add(in.Pos, notice{"track_src_ip ends with VRRP, so " + in.Name + " stays on a machine that loses its source address",
 				"if clients need that address, track a vrrp_script that looks for it"})
@@ -47,8 +43,6 @@ func ignoredNotice(c *config.Config, line config.IgnoredLine, checkerStays bool)
 	case "linkbeat_use_polling", "linkbeat_interfaces":
 		return notice{"raftvip does not poll interfaces, so it misses a lost link that the driver does not report",
 			`if "ip link" does not show NO-CARRIER without a cable, track a vrrp_script that tests the link`}
-	case "umask":
-		return notice{"umask will not apply to the files that checks and hooks create", "if their mode matters, set UMask= with: systemctl edit raftvip-scripts"}
 	}
 	return notice{}
 }

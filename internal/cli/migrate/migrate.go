@@ -1,10 +1,9 @@
 // Package migrate replaces a running keepalived with raftvip, and brings it back.
 //
-// The backup goes first, and becomes a cluster of one node that speaks VRRP. When the master joins,
-// that node preempts it (configfile.StageIn), so keepalived is only ever stopped as a backup, unless
-// a check ties an address to its machine. VRRP goes off only without a sign of a further keepalived,
-// and comes on again if one takes over. Every step can be repeated, and an interrupted command
-// continues when it is run again.
+// The backup goes first, and becomes a cluster of one node that speaks VRRP. The master then joins, and
+// its addresses stay in place. VRRP goes off only without a sign of a further keepalived, and comes on
+// again if one takes over. Every step can be repeated, and an interrupted command continues when it is
+// run again. DESIGN.md has the steps.
 package migrate
 
 import (
@@ -31,7 +30,9 @@ type Options struct {
 	// Peer is the machine that went first, and Token is what it printed. Both are "" on that machine.
 	Peer, Token string
 	// Force accepts a gap, and the loss of failover.
-	Force                      bool
+	Force bool
+	// AllowMove accepts the risk to data of a move that runs hooks.
+	AllowMove                  bool
 	DryRun, KeepName, KeepVRRP bool
 	// Finish says that no other machine runs keepalived, whatever the file and the last master suggest.
 	Finish bool
@@ -47,7 +48,10 @@ type Migration struct {
 	Call      func(ctx context.Context, path string, in, out any) error
 	Systemctl func(ctx context.Context, args ...string) (string, error)
 	// Enrol gives the machine its service and its identity, as init or join do, and starts nothing.
-	Enrol func(ctx context.Context, token string) error
+	// The cluster does not take the addresses from a machine that joins drained.
+	Enrol func(ctx context.Context, token string, drained bool) error
+	// ChooseTiebreak waits until a pair has its tie-breaker.
+	ChooseTiebreak func(context.Context) error
 
 	old     service
 	file    *config.Config
@@ -56,6 +60,8 @@ type Migration struct {
 	withOwn, separate bool
 	// complete is true when this run has seen that no keepalived remains.
 	complete bool
+	// undoes is true in Undo.
+	undoes bool
 	// placedManual is true when this run has said where the cited pages are.
 	placedManual bool
 }
@@ -91,7 +97,7 @@ func (m *Migration) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !m.retired() && !m.running(ctx) {
+	if !m.retired() && !m.running(ctx) && !m.midway() {
 		if err := m.checkPort(); err != nil {
 			return err
 		}
@@ -129,12 +135,23 @@ func (m *Migration) run(ctx context.Context) error {
 		return api.WithHint(errInterrupted, goOn)
 	case m.Finish:
 		return m.finish(ctx)
-	case m.Peer != "":
-		return m.second(ctx)
 	}
 	// After an earlier swap the cluster may have turned VRRP off, so only this run's swap is rolled back.
 	swaps := m.oldSpeaksVRRP() && !m.running(ctx)
-	switch err := m.first(ctx); {
+	if m.midway() || m.old.InPlace && !m.retired() {
+		if err := m.replace(ctx); err != nil {
+			return err
+		}
+	}
+	if m.Peer != "" {
+		return m.second(ctx)
+	}
+	err = m.first(ctx)
+	// A master that was replaced in place serves, and a stop would cost its clients more than the fault does.
+	if here, _, _ := m.locate(); m.old.InPlace && (len(here) > 0 || ctx.Err() != nil) {
+		swaps = false
+	}
+	switch {
 	case err == nil:
 		return api.WithHint(m.proceed(ctx, false), goOn)
 	case swaps:
@@ -191,7 +208,10 @@ func (m *Migration) checkOrder() error {
 			`compare "raftvip config show FILE" on both, and make them agree; after a change there, run "raftvip reload" and "raftvip migrate" there again`)
 	}
 	// keepalived will be stopped as the master of these instances.
-	staying, _, err := m.locate()
+	staying, elsewhere, err := m.locate()
+	if m.old.InPlace {
+		return errors.Join(err, m.checkFirst(staying, elsewhere))
+	}
 	if m.Peer != "" {
 		staying = slices.DeleteFunc(staying, func(in *config.Instance) bool { return !m.barred(in) })
 	}
@@ -207,6 +227,18 @@ func (m *Migration) checkOrder() error {
 	return state.Refuse(state.CodeSilences,
 		`run "raftvip migrate" on the backup first, or where raftvip already runs, and paste the line that it prints; if each machine serves some address, --force accepts a gap of some seconds`,
 		"this machine serves %s, and stopping %s would interrupt that", addr, m.old.Unit)
+}
+
+// checkFirst refuses to begin on a machine that serves everything. Only after the kill would it show whether the
+// other machine understands raftvip's advertisements.
+func (m *Migration) checkFirst(here, elsewhere []*config.Instance) error {
+	isOnlyMaster := len(here) > 0 && len(elsewhere) == 0
+	if begins := m.Peer == "" && !m.member(); !isOnlyMaster || !begins || m.Force {
+		return nil
+	}
+	return state.Refuse(state.CodeSilences,
+		`run "raftvip migrate" on the backup first, or where raftvip already runs, and paste the line that it prints; if no backup runs, add --force`,
+		"this machine serves %s, and a backup must first show that raftvip and keepalived understand each other", here[0].Addresses[0].Prefix.Addr())
 }
 
 // recogniseMaster forgets the invitation's masters if this machine is the master. Its VRRP address can be hidden by
@@ -232,12 +264,12 @@ func (m *Migration) enrol(ctx context.Context) error {
 	}
 	token := m.invited.token
 	if exists(m.confPath()) {
-		return m.withInviterHint(m.Enrol(ctx, token))
+		return m.withInviterHint(m.Enrol(ctx, token, m.old.InPlace))
 	}
 	if err := write(m.confPath(), m.conf()); err != nil {
 		return err
 	}
-	if err := m.Enrol(ctx, token); err != nil {
+	if err := m.Enrol(ctx, token, m.old.InPlace); err != nil {
 		return errors.Join(m.withInviterHint(err), os.Remove(m.confPath()))
 	}
 	return nil

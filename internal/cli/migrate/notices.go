@@ -15,7 +15,6 @@ import (
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
-	"github.com/raftvip/raftvip/internal/placement"
 )
 
 // A notice is something that works under keepalived and would not afterwards. fix prevents that, or is "".
@@ -25,7 +24,6 @@ const (
 	intoRaftBlock = "into the raft block of " + configfile.DefaultConfigPath + " on both machines"
 	noFailover    = "a pair would not fail over when its owner loses power, because "
 	orForce       = "or accept the loss with --force"
-	maxTimeout    = 10 * time.Second // the longest heartbeat_timeout
 )
 
 var (
@@ -60,13 +58,27 @@ func (m *Migration) checkLosses(ctx context.Context) error {
 	}
 	barred := slices.DeleteFunc(slices.Clone(m.file.Instances), func(in *config.Instance) bool { return !m.barred(in) })
 	tiebreak, routed := m.tiebreakNotices(ctx)
-	if !routed {
+	if routed != "" && m.forbidsRouted(present) {
+		return refuseRouted(routed)
+	}
+	if err := m.checkStrict(ctx); err != nil {
+		return err
+	}
+	if routed == "" && !m.old.KeepsTimeout {
 		m.tell(timeoutNotices(m.file)...)
 	}
-	m.tell(slices.Concat(deprecationNotices(m.file, present), pauseNotices(barred, m.Peer), masterHookNotices(m.file))...)
+	if err := m.checkMove(); err != nil {
+		return err
+	}
+	if !m.old.InPlace {
+		m.tell(pauseNotices(barred, m.Peer)...)
+		m.tell(stopHookNotices(m.file, "will run when keepalived stops", "after this command")...)
+	} else {
+		m.tell(m.readerNotices()...)
+	}
+	m.tell(m.hookNotices()...)
 	m.tell(keywordNotices(m.file, m.old.Checker != nil)...)
 	m.tell(tiebreak...)
-	m.tell(stopHookNotices(m.file, "will run when keepalived stops", "after this command")...)
 	if slices.ContainsFunc(m.Host.Keepalived(), func(p keepalived.Process) bool { return p.VRRP && p.SNMP }) {
 		m.tell(snmpNotice)
 	}
@@ -145,59 +157,22 @@ func lostFailover(c *config.Config, cloud machine.Platform) (n notice, lost bool
 	return notice{noFailover + why, fmt.Sprintf("remove the line %s on both machines; %s", c.Raft.TiebreakPos, orForce)}, true
 }
 
-// masterHookNotices warns that a migration is two failovers. A hook may promote a database that nothing demotes in time.
-func masterHookNotices(c *config.Config) []notice {
-	i := slices.IndexFunc(c.Instances, c.HasMasterHook)
-	if i < 0 {
-		return nil
+// outwaited returns keepalived's timeout if raftvip's default is shorter and applies, and otherwise 0.
+func outwaited(c *config.Config) time.Duration {
+	if waits := c.KeepalivedTimeout(); c.Raft.HeartbeatPos.Line == 0 && waits > c.Raft.HeartbeatTimeout {
+		return waits
 	}
-	return []notice{{
-		loss: fmt.Sprintf("%s: vrrp_instance %s moves to the backup and back while the master migrates, and its hooks run each time; "+
-			"if they promote a database, data that clients write meanwhile can be lost", c.Instances[i].Pos, c.Instances[i].Name),
-		fix: "in that case, stop the writers until both machines are migrated, and check the roles before you start them",
-	}}
+	return 0
 }
 
 // timeoutNotices warns if a pause that keepalived rides out would now cause a failover.
 func timeoutNotices(c *config.Config) []notice {
-	waits, effect := maxTimeout, "moves the addresses"
-	promotes := func(h config.Hooks) bool { return h.Master != nil || h.Any != nil }
-	hooked := slices.ContainsFunc(c.SyncGroups, func(g *config.SyncGroup) bool { return promotes(g.Hooks) })
-	for _, in := range c.Instances {
-		hooked = hooked || promotes(in.Hooks)
-		if in.VRRP != nil {
-			waits = min(waits, time.Duration(in.VRRP.DownTimerAdverts)*in.AdvertInt)
-		}
-	}
-	if c.Raft.HeartbeatPos.Line > 0 || waits <= c.Raft.HeartbeatTimeout {
+	waits := outwaited(c)
+	if waits == 0 {
 		return nil
 	}
-	if hooked {
-		effect = "promotes the standby and runs its notify scripts"
-	}
 	return []notice{{
-		loss: fmt.Sprintf("a pause of the owner of %v now %s; keepalived waits at least %v", c.Raft.HeartbeatTimeout, effect, waits),
+		loss: fmt.Sprintf("a pause of the owner of %v now moves the addresses; keepalived waits at least %v", c.Raft.HeartbeatTimeout, waits),
 		fix:  fmt.Sprintf(`if a needless failover costs more than a slow one, write "heartbeat_timeout %v" %s`, waits, intoRaftBlock),
 	}}
-}
-
-// deprecationNotices names the IPv6 addresses that raftvip deprecates and keepalived does not. present
-// are the machine's addresses.
-func deprecationNotices(c *config.Config, present []netip.Addr) (all []notice) {
-	virtual := placement.FileAddresses(c)
-	own := slices.DeleteFunc(slices.Clone(present), func(a netip.Addr) bool { return slices.Contains(virtual, a) })
-	for _, in := range c.Instances {
-		for _, a := range in.Addresses {
-			ip, chosen := a.Prefix.Addr(), a.Deprecated || a.Options.Preferred
-			deprecatedByDefault := ip.Is6() && !ip.IsLinkLocalUnicast() && !chosen
-			if !deprecatedByDefault || !slices.ContainsFunc(own, a.Prefix.Contains) {
-				continue
-			}
-			all = append(all, notice{
-				loss: fmt.Sprintf("%s: %s will be deprecated, so a UDP server on a wildcard socket, such as unbound, replies from another address", a.Pos, ip),
-				fix:  fmt.Sprintf(`write "%s preferred_lft forever" there on both machines, or bind the server to the address`, a.Prefix),
-			})
-		}
-	}
-	return all
 }

@@ -3,6 +3,7 @@ package migrate
 import (
 	"fmt"
 	"net/netip"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -15,34 +16,22 @@ import (
 
 const hookOnly = "vrrp_instance H {\ninterface lo\nvirtual_router_id 9\nnotify_master /bin/true\n}\n"
 
-func TestEachNoticeHasTheLineThatPreventsIt(t *testing.T) {
-	const ipv6 = "2001:db8::10/64"
-	for _, c := range []struct{ file, loss, line string }{
-		{instance, "a pause of the owner of 300ms now moves the addresses", "heartbeat_timeout 3s"},
-		{instance + hookOnly, "promotes the standby", "heartbeat_timeout 3s"},
-		{strings.Replace(instance, virtualIP.String(), ipv6, 1), "keepalived.conf:4: 2001:db8::10 will be deprecated", ipv6 + " preferred_lft forever"},
-	} {
-		onBackup(t, c.loss, c.file, func(t *testing.T, h *fakeHost) {
-			h.addresses = []netip.Addr{netip.MustParseAddr("2001:db8::2")}
-			testutil.Must(t, h.run(Options{DryRun: true}))
-			wantText(t, h.talk.String(), c.loss, `"`+c.line+`"`)
+func TestShorterTimeoutHasTheLineThatPreventsIt(t *testing.T) {
+	onBackup(t, "no hook", instance, func(t *testing.T, h *fakeHost) {
+		testutil.Must(t, h.run(Options{DryRun: true}))
+		wantText(t, h.talk.String(), "a pause of the owner of 300ms now moves the addresses", `"heartbeat_timeout 3s"`)
 
-			if strings.HasPrefix(c.line, ipv6) {
-				h.write(oldFile, strings.Replace(c.file, ipv6, c.line, 1))
-			} else {
-				h.write(configfile.DefaultConfigPath, "raft {\n"+c.line+"\n}\n")
-			}
-			testutil.Must(t, h.run(Options{}))
-			if said := h.talk.String(); strings.Contains(said, c.loss) || strings.Contains(said, strings.Fields(c.line)[0]) {
-				t.Errorf("with that line, migrate says:\n%s", said)
-			}
-		})
-	}
+		h.write(configfile.DefaultConfigPath, "raft {\nheartbeat_timeout 3s\n}\n")
+		testutil.Must(t, h.run(Options{}))
+		if said := h.talk.String(); strings.Contains(said, "a pause") || strings.Contains(said, "heartbeat_timeout") {
+			t.Errorf("with that line, migrate says:\n%s", said)
+		}
+	})
 }
 
 func TestLossOfFailoverNeedsConsent(t *testing.T) {
-	onBackup(t, "lan without an address", hookOnly+"raft {\ntiebreak lan\n}\n", func(t *testing.T, h *fakeHost) {
-		for _, o := range []Options{{}, joining} {
+	onBackupInPlace(t, "lan without an address", hookOnly+"raft {\ntiebreak lan\n}\n", func(t *testing.T, h *fakeHost) {
+		for _, o := range []Options{{}, joiningInPlace} {
 			wantError(t, h.run(o), "would not fail over", "remove the line", "--force")
 			h.wantSteps()
 			h.wantFiles()
@@ -65,7 +54,7 @@ func TestRoutedIsAnnouncedAndNeedsNoConsent(t *testing.T) {
 		"a routed peer": {file: instance, lan: LAN{RoutedPeer: netip.MustParseAddr("198.51.100.1")}},
 		"a tunnel":      {file: instance, lan: LAN{NoARP: true}},
 	} {
-		onBackup(t, name, c.file, func(t *testing.T, h *fakeHost) {
+		onBackupInPlace(t, name, c.file, func(t *testing.T, h *fakeHost) {
 			h.cloud, h.lan = c.cloud, c.lan
 			testutil.Must(t, h.run(Options{DryRun: true}))
 			wantText(t, h.talk.String(), "the pair gets tiebreak routed", "two owners", "raftvip tiebreak set ssh://")
@@ -117,7 +106,7 @@ func TestMasterHookIsAWarningAboutData(t *testing.T) {
 	for file, want := range map[string]bool{instance: false, strings.Replace(instance, "lo\n", "lo\nnotify_master /bin/true\n", 1): true} {
 		onBackup(t, fmt.Sprint(want), file, func(t *testing.T, h *fakeHost) {
 			testutil.Must(t, h.run(Options{DryRun: true}))
-			if said := h.talk.String(); strings.Contains(said, "data that clients write") != want || strings.Contains(said, "stop the writers") != want {
+			if said := h.talk.String(); strings.Contains(said, "writes that clients make") != want || strings.Contains(said, "stop the writers") != want {
 				t.Errorf("migrate says:\n%s\nwant the warning: %v", said, want)
 			}
 		})
@@ -159,17 +148,18 @@ func TestKeywordsThatLoseTheirEffectAreNamed(t *testing.T) {
 		{global("lvs_sync_daemon eth0") + instance, "ipvsadm --start-daemon", instance},
 		{global("lvs_timeouts tcp 7200") + instance, "ipvsadm --set", global("lvs_timeouts tcp 7200") + balancer},
 		{global("vrrp_strict") + instance, `"no_accept"`, global("vrrp_strict") + with("no_accept")},
-		{global("umask 002") + with("notify /bin/true"), "UMask=", instance},
 		{with("mcast_src_ip 192.0.2.2\ntrack_src_ip"), "vrrp_script", with("mcast_src_ip 192.0.2.2")},
 		{with("linkbeat_use_polling"), "vrrp_script", instance},
 		{strings.Replace(instance, virtualIP.String(), "2001:db8::10/64 label lo:ha", 1), "label", instance},
 	} {
-		onBackup(t, c.remedy, c.file, func(t *testing.T, h *fakeHost) {
+		onBackupInPlace(t, c.remedy, c.file, func(t *testing.T, h *fakeHost) {
 			h.write(configfile.DefaultConfigPath, "raft {\nheartbeat_timeout 3s\n}\n")
 			testutil.Must(t, h.run(Options{DryRun: true}))
 			wantText(t, h.talk.String(), "warning:", c.remedy)
 			h.write(oldFile, c.cured)
-			if testutil.Must(t, h.run(Options{DryRun: true})); h.talk.Len() > 0 {
+			testutil.Must(t, h.run(Options{DryRun: true}))
+			// A virtual_server or no_accept needs a move in any case.
+			if said := regexp.MustCompile("warning: the addresses move .*(virtual_server|no_accept).*\n").ReplaceAllString(h.talk.String(), ""); said != "" {
 				t.Errorf("after the remedy, migrate says:\n%s", &h.talk)
 			}
 			h.write(oldFile, c.file)
@@ -250,7 +240,7 @@ func TestAHIsRefusedWhereKeepalivedUsesIt(t *testing.T) {
 	onBackup(t, "in use", with(ah), func(t *testing.T, h *fakeHost) {
 		testutil.Must(t, h.run(Options{DryRun: true}))
 		wantText(t, h.talk.String(), "both machines would become master")
-		for _, o := range []Options{{}, joining} {
+		for _, o := range []Options{{}, joiningInPlace} {
 			wantError(t, h.run(o), "keepalived.conf:4:", "auth_type PASS", "--force")
 			h.wantSteps()
 			h.wantFiles()

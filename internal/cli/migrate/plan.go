@@ -44,11 +44,13 @@ func (m *Migration) survey(ctx context.Context) error {
 		return err
 	}
 	m.old = service{Unit: p.Unit, File: p.File, Enabled: enabled, Alias: m.KeepName, PIDFile: p.PIDFile, KeepsAddresses: p.KeepsAddresses}
+	m.old.Umask = p.Umask
 	invalid := m.readFiles()
 	// The additions come before that error, because the file can fail for lack of a variable.
 	if err := cmp.Or(m.tellAdditions(ctx), invalid); err != nil {
 		return err
 	}
+	m.old.KeepsTimeout = slices.ContainsFunc(m.file.Instances, m.file.HasMasterHook)
 	if err := m.chooseOwnership(); err != nil {
 		return err
 	}
@@ -61,6 +63,11 @@ func (m *Migration) survey(ctx context.Context) error {
 	if err := m.checkAlias(ctx); err != nil {
 		return err
 	}
+	m.old.MovesBecause, err = m.whyMoves(ctx)
+	if err != nil {
+		return err
+	}
+	m.old.InPlace = m.old.MovesBecause == ""
 	return m.checkTies(ctx)
 }
 
@@ -155,28 +162,40 @@ func (m *Migration) printPlan() {
 	if m.separate {
 		item("set ownership separate there, so that each instance or sync group has its own owner, as under keepalived")
 	}
-	if m.Peer != "" {
+	switch {
+	case m.Peer != "" && s.InPlace:
+		item("join %s", m.Peer)
+	case m.Peer != "":
 		item("join %s, which takes over the addresses that it can serve", m.Peer)
+	}
+	ends := "stop"
+	if s.InPlace {
+		item("start raftvip beside %s, and let it continue in the same state: no address moves, and no hook runs", s.Unit)
+		ends = "kill"
 	}
 	switch {
 	case s.Checker != nil:
 		item("restart %s with --check, for the virtual_server blocks only (%s)", s.Unit, m.override())
 		item("fix its command line in that file, so that its options in /etc/default or /etc/sysconfig no longer apply")
 	case s.Alias:
-		item("stop and disable %s, and give its name to raftvip (%s)", s.Unit, m.override())
+		item("%s and disable %s, and give its name to raftvip (%s)", ends, s.Unit, m.override())
 	default:
-		item("stop and disable %s, and keep it from starting (%s)", s.Unit, m.override())
+		item("%s and disable %s, and keep it from starting (%s)", ends, s.Unit, m.override())
 	}
 	switch {
 	case m.Peer == "":
-		item("start raftvip as a VRRP backup of the other machine")
+		item("let raftvip speak VRRP with the other machine")
 	case m.KeepVRRP:
-		item("start raftvip; the cluster goes on speaking VRRP")
+		item("let the cluster go on speaking VRRP")
 	default:
-		item("start raftvip, and turn VRRP off unless a further keepalived is found; add --keep-vrrp if you know of one")
+		item("turn VRRP off unless a further keepalived is found; add --keep-vrrp if you know of one")
 	}
 	if m.file.Raft.Tiebreak == "" && !m.KeepVRRP {
-		item("give the finished pair the tie-breaker lan, or routed if its machines share no LAN")
+		item("give the finished pair the tie-breaker %s", m.expectedTiebreak())
+	}
+	if waits := outwaited(m.file); waits > 0 && s.KeepsTimeout {
+		item(`keep keepalived's timeout of %v, so that a short pause runs no master hook; for a faster failover, afterwards run "raftvip set --timeout %v"`,
+			waits, m.file.Raft.HeartbeatTimeout)
 	}
 	for _, w := range m.file.Warnings {
 		if s.Checker == nil || !slices.Contains(m.file.VirtualServers, w.Pos) {

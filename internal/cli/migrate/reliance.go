@@ -120,6 +120,23 @@ func (m *Migration) relianceNotices() (all []notice) {
 	return all
 }
 
+// hookNotices names the hooks that look for keepalived. No hook runs in a migration, so only a failover would show their failure.
+func (m *Migration) hookNotices() (all []notice) {
+	for _, h := range slices.Concat(stateHooks(m.file, m.file.Instances), stateHooks(m.file, nil)) {
+		for _, r := range reliancesOf(h.Argv) {
+			n := notice{
+				fmt.Sprintf("%s: %s runs %q, which will not find keepalived", h.Pos, h.Keyword, r.command),
+				`after the migration, test that hook with "raftvip drill"`,
+			}
+			isMet := m.old.Checker != nil || m.old.Alias && !r.byProcess
+			if !r.stops && !isMet && !slices.Contains(all, n) {
+				all = append(all, n)
+			}
+		}
+	}
+	return all
+}
+
 // unmet describes those reliances of a script that raftvip will not meet.
 func (m *Migration) unmet(pos config.Pos, script string, found []reliance, isHook bool) (all []notice) {
 	onlyLooks := !slices.ContainsFunc(found, func(r reliance) bool { return r.stops })

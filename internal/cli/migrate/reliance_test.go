@@ -45,7 +45,7 @@ func TestScriptThatStopsKeepalivedNeedsTheNameOrConsent(t *testing.T) {
 		"hook":       {strings.Replace(instance, "lo\n", "lo\nnotify_master \"/bin/sh SCRIPT\"\n", 1), byUnit, true},
 		"LVS":        {instance + strings.Replace(virtualServer, "}", "quorum_down \"/bin/sh SCRIPT\"\n}", 1), byUnit, false},
 	} {
-		onBackup(t, name, "", func(t *testing.T, h *fakeHost) {
+		onBackupInPlace(t, name, "", func(t *testing.T, h *fakeHost) {
 			h.write("/script", "start-application || "+c.command+"\n")
 			h.write(oldFile, strings.Replace(c.file, "SCRIPT", h.Path("/script"), 1))
 			testutil.Must(t, h.run(Options{DryRun: true}))

@@ -14,16 +14,18 @@ import (
 	"strings"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 )
 
 const (
-	ownUnit = "raftvip.service"
-	unitDir = "/etc/systemd/system"
+	ownUnit        = "raftvip.service"
+	unitDir        = "/etc/systemd/system"
+	defaultPIDFile = "/run/keepalived.pid"
 	// recordMark begins the comment of configfile.MigratedPath that has the service.
-	recordMark = "# replaces: "
+	recordMark = config.MigrationMark
 )
 
 // A service is the keepalived that raftvip replaces, with all that is needed to bring it back.
@@ -35,12 +37,17 @@ type service struct {
 	Checker []string `json:"checker,omitempty"`
 	// KeepsAddresses is true if it runs with -V.
 	KeepsAddresses bool `json:"keeps_addresses,omitempty"`
+	// InPlace is true if it is killed when the daemon runs beside it. Otherwise MovesBecause may say why not.
+	InPlace      bool   `json:"in_place,omitempty"`
+	MovesBecause string `json:"moves_because,omitempty"`
 	// Alias is true if its name becomes a name of raftvip's service.
 	Alias bool `json:"alias,omitempty"`
 	// PIDFile is its PID file, or "" for the default.
 	PIDFile string `json:"pid_file,omitempty"`
 	// Dependents are the running services that systemd stops with it.
 	Dependents []string `json:"dependents,omitempty"`
+	// Migration is what the daemon reads.
+	config.Migration
 }
 
 var errNoKeepalived = errors.New("no keepalived or hapee-vrrp runs VRRP on this machine")
@@ -119,7 +126,7 @@ func InheritedPIDFile(root fs.FS) string {
 	if target, _ := fs.ReadLink(root, filepath.Join(unitDir[1:], s.Unit)); filepath.Base(target) != ownUnit {
 		return ""
 	}
-	return cmp.Or(s.PIDFile, "/run/keepalived.pid")
+	return cmp.Or(s.PIDFile, defaultPIDFile)
 }
 
 // override returns the path of the one file that migrate gives to systemd.
@@ -136,20 +143,23 @@ func (s service) dropIn() string {
 	if s.Checker == nil {
 		return head + "[Unit]\nAssertPathExists=!" + configfile.MigratedPath + "\n"
 	}
+	return head + "[Service]\nExecStart=\nExecStart=" + commandLine(s.Checker) + "\n"
+}
+
+// commandLine quotes a command for a unit file.
+func commandLine(argv []string) string {
 	var words []string
-	for _, word := range s.Checker {
+	for _, word := range argv {
 		words = append(words, strings.NewReplacer("%", "%%", "$", "$$").Replace(strconv.Quote(word)))
 	}
-	return head + "[Service]\nExecStart=\nExecStart=" + strings.Join(words, " ") + "\n"
+	return strings.Join(words, " ")
 }
 
 // retired reports whether the service has been stopped for good.
 func (m *Migration) retired() bool { return exists(m.override()) }
 
 // oldSpeaksVRRP reports whether the service runs, and not only for its virtual_server blocks.
-func (m *Migration) oldSpeaksVRRP() bool {
-	return slices.ContainsFunc(m.Host.Keepalived(), func(p keepalived.Process) bool { return p.VRRP && p.Unit == m.old.Unit })
-}
+func (m *Migration) oldSpeaksVRRP() bool { return len(m.oldPIDs()) > 0 }
 
 func exists(path string) bool {
 	_, err := os.Lstat(path)
@@ -160,7 +170,11 @@ func exists(path string) bool {
 func (m *Migration) retire(ctx context.Context) error {
 	s := m.old
 	if !m.retired() {
-		m.step("stopping %s", s.Unit)
+		verb := "stopping"
+		if s.InPlace {
+			verb = "disabling" // it has ended
+		}
+		m.step("%s %s", verb, s.Unit)
 		stop := []string{"disable", "--now", s.Unit}
 		if s.Checker != nil {
 			stop = []string{"stop", s.Unit}
@@ -168,6 +182,12 @@ func (m *Migration) retire(ctx context.Context) error {
 		if err := m.systemctl(ctx, stop...); err != nil {
 			return err
 		}
+	}
+	// With an alias, that drop-in would apply to raftvip.
+	if err := ignoreMissing(os.Remove(m.runtimeDropIn())); err != nil {
+		return err
+	}
+	if !m.retired() {
 		if err := m.writeOverride(ctx); err != nil {
 			return err
 		}
@@ -184,10 +204,21 @@ func (m *Migration) writeOverride(ctx context.Context) error {
 		return write(m.override(), []byte(m.old.dropIn()))
 	}
 	target, err := m.property(ctx, ownUnit, "FragmentPath")
+	if err == nil && m.running(ctx) {
+		err = errors.Join(m.freeName(ctx), m.passPIDFile(ctx))
+	}
 	if err != nil {
 		return err
 	}
 	return os.Symlink(target, m.override())
+}
+
+// removeOverride leaves anything but the link in the place of an alias, which is not ours.
+func (m *Migration) removeOverride() error {
+	if target, _ := os.Readlink(m.override()); m.old.Alias && filepath.Base(target) != ownUnit {
+		return nil
+	}
+	return ignoreMissing(os.Remove(m.override()))
 }
 
 func (m *Migration) property(ctx context.Context, unit, name string) (string, error) {

@@ -31,11 +31,16 @@ func (s *fakeSite) says(machine int, line string, parts ...string) string {
 }
 
 func TestSlipsLeaveOneMasterAndAWayToFinish(t *testing.T) {
+	layouts := slices.Clone(slips.Layouts)
 	for _, layout := range slips.Layouts {
-		for _, slip := range slips.All() {
+		layout.Moves = true
+		layouts = append(layouts, layout)
+	}
+	for _, layout := range layouts {
+		for _, slip := range slips.All(layout) {
 			onSite(t, layout.String()+"/"+slip.Name, layout, "", func(t *testing.T, s *fakeSite) {
 				slip.Play(t, s, layout)
-				if foreseeable := layout != threeByMulticast && !slip.Overrules; foreseeable && s.rashEnds > 0 {
+				if foreseeable := (layout.Unicast || layout.Machines < 3) && !slip.Overrules; foreseeable && s.rashEnds > 0 {
 					t.Errorf("VRRP went off %d times beside a known keepalived; want never", s.rashEnds)
 				}
 			})
@@ -46,7 +51,7 @@ func TestSlipsLeaveOneMasterAndAWayToFinish(t *testing.T) {
 // With nopreempt the old master stays silent after the takeover, so only the first machine has heard it.
 func TestVRRPStaysOnForTheLastMasterHeard(t *testing.T) {
 	for more, says := range map[string]string{"": "the VRRP master 192.0.2.11 is not a member", "nopreempt\n": "the last VRRP master 192.0.2.11 is not a member"} {
-		onSite(t, says, threeByMulticast, more, func(t *testing.T, s *fakeSite) {
+		onSite(t, says, slips.Layout{Machines: 3, Moves: true}, more, func(t *testing.T, s *fakeSite) {
 			line := s.says(slips.Third, s.says(slips.Backup, "raftvip migrate"), says)
 			s.says(slips.Master, line, "The migration is complete")
 			if s.rashEnds > 0 {
@@ -78,7 +83,7 @@ func TestFinishOverrulesAPeerThatIsGone(t *testing.T) {
 }
 
 func TestVRRPStaysOnForAMemberThatStillRunsKeepalived(t *testing.T) {
-	onSite(t, "interrupted", threeByMulticast, "", func(t *testing.T, s *fakeSite) {
+	onSite(t, "interrupted", slips.Layout{Machines: 3, Moves: true}, "", func(t *testing.T, s *fakeSite) {
 		s.Interrupt(slips.Third, s.says(slips.Backup, "raftvip migrate"), "has taken over")
 		line := s.says(slips.Master, s.says(slips.Backup, "raftvip migrate"), "raftvip does not answer on the member lb3")
 		s.says(slips.Third, line, "The migration is complete")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
@@ -28,7 +29,50 @@ func (m *Migration) Undo(ctx context.Context) error {
 	case !begun:
 		return fmt.Errorf("there is no migration to undo: %s does not exist", configfile.MigratedPath)
 	}
+	m.undoes = true
+	if m.Force {
+		return m.undoByMove(ctx, "--force stops raftvip at once")
+	}
+	st, err := m.status(ctx)
+	if err != nil {
+		return m.undoByMove(ctx, "")
+	}
+	isPassive := st.Config.Passive
+	if why := m.whyUndoMoves(st); why != "" && !isPassive {
+		return m.undoByMove(ctx, why)
+	}
+	fmt.Fprintf(m.Out, "%s will run %s again, and continue in raftvip's state: no address moves, and no hook runs.\n", m.old.Unit, m.old.File)
+	for _, link := range m.bareLinks() {
+		m.tell(notice{loss: fmt.Sprintf("a starting keepalived deletes the only IPv4 addresses of %s for an instant; on the master, that ends the connections that are masqueraded there", link)})
+	}
+	switch {
+	case m.DryRun:
+		fmt.Fprintln(m.Out, "dry run; nothing was changed")
+		return nil
+	case isPassive:
+		return m.backOut(ctx)
+	}
+	err = m.undoInPlace(ctx, st)
+	if mayMove := m.AllowMove && ctx.Err() == nil && !m.oldSpeaksVRRP(); err != nil && mayMove {
+		return m.undoByMove(ctx, err.Error())
+	}
+	if err != nil && api.HintOf(err) == "" {
+		err = api.WithHint(err, "fix the cause, if there is one, and repeat this command; with --allow-move it then moves the addresses if it must")
+	}
+	return err
+}
+
+// undoByMove says beforehand why the addresses leave this machine, unless why is "".
+func (m *Migration) undoByMove(ctx context.Context, why string) error {
 	fmt.Fprintf(m.Out, "raftvip will hand over, stop and be disabled. %s will run %s again.\n", m.old.Unit, m.old.File)
+	if why != "" {
+		m.tell(notice{loss: "the addresses that this machine serves will move, and its hooks will run, because " + why})
+	}
+	if why != "" && m.file != nil { // --force goes on without a valid file
+		if h, risky := promotion(m.file); risky {
+			m.tell(notice{loss: dataRisk(h)})
+		}
+	}
 	if m.DryRun {
 		fmt.Fprintln(m.Out, "dry run; nothing was changed")
 		return nil
@@ -56,15 +100,53 @@ func (m *Migration) withdraw(ctx context.Context) error {
 			fmt.Fprintln(m.Out, "raftvip does not run here. If another machine still lists this one as a member, run raftvip node remove there.")
 			return nil
 		}
+		if m.hasLeft() {
+			return nil
+		}
 		if stillJoins(st) {
 			fmt.Fprintln(m.Out, "This node has never entered the cluster. Run raftvip node remove for it on the other machine.")
 			return nil
 		}
 		return err
 	}
-	theirs, diags := config.Load(m.old.File, config.Options{})
-	if theirs == nil {
-		return &configfile.ConfigError{Diagnostics: diags}
+	if len(others(st)) == 0 {
+		if err := m.checkFiled(st); err != nil {
+			return err
+		}
+		return m.handBack(ctx, st)
+	}
+	if err := m.speakVRRP(ctx, st); err != nil {
+		return err
+	}
+	if err := m.awaitStatus(ctx, "another node can take over with VRRP", hearsMaster, inStep, succeeded); err != nil {
+		return err
+	}
+	barred := barredOn(m.file, others(st))
+	m.tell(pauseNotices(barred, others(st)[0].Name)...)
+	m.step("leaving the cluster")
+	if err := m.Call(ctx, api.PathLeave, api.LeaveRequest{Force: len(barred) > 0}, new(api.Done)); err != nil {
+		return err
+	}
+	m.nameNext(others(st)[0])
+	return nil
+}
+
+func (m *Migration) nameNext(n api.Node) {
+	fmt.Fprintf(m.Out, "%s still runs raftvip, and speaks VRRP. Run raftvip migrate --undo there next.\n", n.Name)
+}
+
+// hasLeft reports whether an earlier run has taken this node out of the cluster.
+func (m *Migration) hasLeft() bool {
+	dir := m.Host.Path(m.file.Raft.DataDir)
+	id, _, _, err := store.PeekDataDir(dir)
+	return err == nil && datafiles.HasLeft(dir, id.NodeID)
+}
+
+// checkFiled refuses an address of the cluster that keepalived's file lacks.
+func (m *Migration) checkFiled(st api.Status) error {
+	theirs, err := m.theirs()
+	if err != nil {
+		return err
 	}
 	filed := placement.FileAddresses(theirs)
 	for _, g := range st.Groups {
@@ -74,24 +156,6 @@ func (m *Migration) withdraw(ctx context.Context) error {
 			}
 		}
 	}
-	if len(others(st)) == 0 {
-		return m.handBack(ctx, st)
-	}
-	if len(st.VRRP) == 0 {
-		if err := m.turnVRRPOn(ctx); err != nil {
-			return err
-		}
-	}
-	if err := m.awaitStatus(ctx, "another node can take over with VRRP", hearsMaster, succeeded); err != nil {
-		return err
-	}
-	barred := barredOn(m.file, others(st))
-	m.tell(pauseNotices(barred, others(st)[0].Name)...)
-	m.step("leaving the cluster")
-	if err := m.Call(ctx, api.PathLeave, api.LeaveRequest{Force: len(barred) > 0}, new(api.Done)); err != nil {
-		return err
-	}
-	fmt.Fprintf(m.Out, "%s still runs raftvip, and speaks VRRP. Run raftvip migrate --undo there next.\n", others(st)[0].Name)
 	return nil
 }
 
@@ -102,18 +166,17 @@ func stillJoins(st api.Status) bool {
 	return looksForCluster && st.Config.Migrating && self(st).Role != "voter"
 }
 
-// turnVRRPOn makes the cluster speak VRRP. The addresses stay where they are.
-func (m *Migration) turnVRRPOn(ctx context.Context) error {
+// speakVRRP makes the cluster speak VRRP, if keepalived can follow it. The addresses stay where they are.
+func (m *Migration) speakVRRP(ctx context.Context, st api.Status) error {
+	if err := m.checkFiled(st); err != nil || len(st.VRRP) > 0 {
+		return err
+	}
 	m.step("turning VRRP on")
 	if err := m.stage(ctx, config.StageBeside); err != nil {
 		return err
 	}
 	// The next owner continues without a gap only if it has heard this one advertise.
-	var longest time.Duration
-	for _, in := range m.file.Instances {
-		longest = max(longest, in.AdvertInt)
-	}
-	return wait.Sleep(ctx, 2*longest)
+	return wait.Sleep(ctx, twoAdverts(m.file.Instances))
 }
 
 // handBack lets the other machine's keepalived preempt the last node. With nopreempt it never
@@ -143,19 +206,23 @@ func (m *Migration) handBack(ctx context.Context, st api.Status) error {
 // restore stops raftvip, starts keepalived as it was, and removes what migrate wrote. The record
 // goes last, so that an interrupted run can be repeated.
 func (m *Migration) restore(ctx context.Context) error {
+	ctx = context.WithoutCancel(ctx) // half of it leaves the machine without a daemon
 	s, dataDir := m.old, m.Host.Path(configfile.Settings{ConfigPath: m.confPath()}.Raft().DataDir)
 	start := "restart" // it may run with --check
 	if m.oldSpeaksVRRP() && !m.retired() {
 		start = "start" // it may be the master
 	}
 	const again = `fix that, and run "raftvip migrate --undo --force" on this machine`
+	// The override goes first. A repetition then knows that the daemon was stopped on purpose.
+	if err := m.removeOverride(); err != nil {
+		return api.WithHint(err, again)
+	}
 	m.step("stopping raftvip")
 	if err := m.systemctl(ctx, "disable", "--now", ownUnit); err != nil {
 		return api.WithHint(err, again)
 	}
-	// Anything but the link in the place of an alias is not ours.
-	if target, _ := os.Readlink(m.override()); !s.Alias || filepath.Base(target) == ownUnit {
-		if err := ignoreMissing(os.Remove(m.override())); err != nil {
+	for _, path := range []string{m.successionPath(), m.runtimeDropIn(), m.guardPath()} {
+		if err := ignoreMissing(os.Remove(path)); err != nil {
 			return api.WithHint(err, again)
 		}
 	}

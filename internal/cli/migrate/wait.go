@@ -87,16 +87,31 @@ func (m *Migration) awaitStatus(ctx context.Context, what string, conditions ...
 
 // fit requires that this node agrees with the cluster, votes, and can own what its role allows.
 func fit(st api.Status) error {
-	switch n := self(st); {
+	if err := caughtUp(st); err != nil {
+		return err
+	}
+	if n := self(st); !standsBy(n) {
+		return fmt.Errorf("%s %s", st.Node.Name, n.Why)
+	}
+	return checked(st)
+}
+
+// caughtUp requires that this node agrees with the cluster, and votes.
+func caughtUp(st api.Status) error {
+	switch {
 	case st.Cluster.Leader == "":
 		return errors.New("the nodes have not agreed on an owner")
-	case n.Role != "voter":
+	case self(st).Role != "voter":
 		return errors.New("this node has not caught up")
 	case len(st.Config.Drift) > 0:
 		return errors.New(st.Config.Drift[0])
-	case !standsBy(n):
-		return fmt.Errorf("%s %s", st.Node.Name, n.Why)
-	case slices.ContainsFunc(n.Checks, func(in check.InstanceReport) bool { return !in.Ready }):
+	}
+	return nil
+}
+
+// checked requires a result of each of this node's checks.
+func checked(st api.Status) error {
+	if slices.ContainsFunc(self(st).Checks, func(in check.InstanceReport) bool { return !in.Ready }) {
 		return errors.New("a check has no result yet")
 	}
 	return nil
@@ -173,16 +188,24 @@ func unserved(st api.Status, g api.Group, a api.Address) string {
 	return ""
 }
 
-// succeeded requires that the other members have followed to VRRP, and that one can take over.
-func succeeded(st api.Status) error {
-	err := errors.New("no other node can own the addresses")
-	for _, n := range others(st) {
+// inStep requires that the other members have followed to VRRP, and that one of them responds.
+func inStep(st api.Status) error {
+	rest := others(st)
+	for _, n := range rest {
 		if len(n.Drift) > 0 {
 			return fmt.Errorf("%s: %s", n.Name, n.Drift[0])
 		}
-		if standsBy(n) {
-			err = nil
-		}
 	}
-	return err
+	if len(rest) > 0 && !slices.ContainsFunc(rest, func(n api.Node) bool { return n.Alive }) {
+		return fmt.Errorf("%s does not respond", rest[0].Name)
+	}
+	return nil
+}
+
+// succeeded requires that another member can take over.
+func succeeded(st api.Status) error {
+	if !slices.ContainsFunc(others(st), standsBy) {
+		return errors.New("no other node can own the addresses")
+	}
+	return nil
 }

@@ -97,6 +97,9 @@ func (p *parser) report(problem Problem) {
 
 // file parses one file in the current block.
 func (p *parser) file(name string, data []byte) {
+	if len(p.tree.Files) == 0 {
+		p.tree.Main = data
+	}
 	if !slices.Contains(p.tree.Files, name) {
 		p.tree.Files = append(p.tree.Files, name)
 	}

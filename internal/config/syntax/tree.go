@@ -7,6 +7,8 @@ import "strconv"
 type Tree struct {
 	// Files are the files read, the main one first, each once.
 	Files []string
+	// Main is the text of the main file.
+	Main  []byte
 	Nodes []*Node
 	// absoluteIncludes are the lines with an include that does not depend on the place of its file.
 	absoluteIncludes []Pos

@@ -31,7 +31,8 @@ type advice struct {
 
 // report is what the file's checks and the cluster's settings say about the group.
 func (a *advice) report() check.Report {
-	r, instances := a.reportOf(a.id), a.members.State().Instances
+	instances := a.members.State().Instances
+	r := withSpanningFaults(a.reportOf(a.id), a.Checks.Report(), a.file.Config(), instances)
 	if term, required := a.Services.Required(); required {
 		var names []string
 		for _, in := range instances {
@@ -143,7 +144,7 @@ func (a *advice) Publish(t owner.Report) {
 	of := health.GroupReport{
 		Check: a.report(), Faults: t.Faults, Out: t.Out, Owning: t.Owning, OwningTerm: t.Term,
 		Coverage: t.Coverage, Foreign: foreignCopies(t.Foreign), NotRemoved: t.NotRemoved,
-		Services: a.services(), Ports: a.Services.Ports(a.members.State()),
+		Services: a.services(), Ports: a.Services.Ports(a.members.State()), Untracked: a.Services.Untracked(a.members.State()),
 		Duties: a.duties.of(a.file.Config(), a.members.State().Instances), Hooks: a.Hooks(a.name), GaveUp: t.GaveUp, Loop: t.Loop,
 	}
 	// The default group's owner publishes the rest in each iteration of its loop.

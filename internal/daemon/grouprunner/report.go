@@ -46,7 +46,8 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Resolved) {
 		p.Unannounced = why
 	}
 	p.Unlisted = s.Resolver.Unlisted(t.ID, p.Unannounced)
-	if t.holding != nil {
+	passive := t.consent.withhold(&p)
+	if t.holding != nil && !passive {
 		gated, ungated := s.Resolver.Gated(t.ID)
 		t.holding.Fence(gated)
 		t.Kept.Ungate(ungated)

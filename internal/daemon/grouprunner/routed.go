@@ -1,6 +1,7 @@
 package grouprunner
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 
@@ -40,6 +41,21 @@ func (s *Set) RoleRouted(group string) cloud.Role {
 		Routed: true, Empty: !hasWork, Owning: t.Owner.View().Owning, Fit: fit, Useless: s.Useless(group),
 		MayAsk: hasWork && !self.Coverage.Unplugged, Outdone: slices.ContainsFunc(others, self.ServesWorseThan),
 	}
+}
+
+// Work returns the addresses of a group, and whether it matters which node owns it.
+func (s *Set) Work(group string) (addresses []netip.Addr, hasWork bool) {
+	t := s.running(group)
+	if t == nil {
+		return nil, false
+	}
+	instances := t.State().Instances
+	for _, in := range instances {
+		for _, a := range in.Addresses {
+			addresses = append(addresses, a.Prefix.Addr())
+		}
+	}
+	return addresses, config.HasWork(instances)
 }
 
 // Tenure returns what a group's ownership loop does.

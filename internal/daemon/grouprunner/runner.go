@@ -33,6 +33,7 @@ type Runner struct {
 	sink    *owner.Sink
 	holding *vip.Holding // nil on a witness
 	hybrid  *vrrp.Hybrid // nil on a witness
+	consent *consent
 	members *members
 	advice  *advice
 	history chan state.Command // entries that wait to be written to the history
@@ -151,7 +152,8 @@ func (s *Set) open(t *Runner) {
 	if s.Depart != nil {
 		c.Depart = func(to string, fault bool) func(bool) { return s.Depart(t.ID, to, fault || t.advice.failsBeside(to)) }
 	}
-	c.Consent, c.Claims = t.hybrid, s.Claims(t.ID) // nil ones, on a witness, do nothing
+	t.consent = &consent{Hybrid: t.hybrid, wanted: &s.tenancy}
+	c.Consent, c.Claims = t.consent, s.Claims(t.ID) // nil ones, on a witness, do nothing
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.Owner, s.sorted = owner.New(c), nil

@@ -90,6 +90,8 @@ type Set struct {
 	keptAfterLeave atomic.Pointer[[]netip.Addr]
 	// undrained is the argument of IgnoreDrain.
 	undrained atomic.Bool
+	// tenancy is nil unless BePassive was called.
+	tenancy atomic.Pointer[tenancy]
 	Parts
 	// ClusterChanged is notified when the replicated state or a leader has changed.
 	ClusterChanged wait.Signal

@@ -20,7 +20,11 @@ var errVirtual = errors.New("the address is a virtual address, which only its ow
 // announced by then, so a takeover never waits for a route. A VRRP instance sends no notification
 // when it becomes master, so more is true while such an instance may have items.
 func (o *Observers) items() (out []route.Item, more bool) {
+	if o.passive.Load() {
+		return nil, false
+	}
 	c := o.File()
+	o.takeLegacy(c)
 	for _, a := range placement.Static(c) {
 		item := route.Item{Address: &a}
 		// Another node may have the same link-local address on another link, if the file says so.
@@ -30,7 +34,8 @@ func (o *Observers) items() (out []route.Item, more bool) {
 		out = append(out, item)
 	}
 	out = appendItems(out, "", c.Static.Routes, c.Static.Rules)
-	if !slices.ContainsFunc(c.Instances, func(in *config.Instance) bool { return len(in.Routes)+len(in.Rules) > 0 || refuses(in) }) {
+	returns := o.awaitsKeepalived()
+	if !returns && !slices.ContainsFunc(c.Instances, func(in *config.Instance) bool { return len(in.Routes)+len(in.Rules) > 0 || refuses(in) }) {
 		o.masters = nil
 		return out, false
 	}
@@ -49,6 +54,9 @@ func (o *Observers) items() (out []route.Item, more bool) {
 		}
 		if masters[in.Name] {
 			out = appendItems(out, in.Name, in.Routes, in.Rules)
+		}
+		if masters[in.Name] && returns {
+			out = append(out, localRoutes(in)...)
 		}
 	}
 	return out, true

@@ -11,8 +11,10 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/monitor/metrics"
 	"github.com/raftvip/raftvip/internal/monitor/statuspage"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -28,7 +30,7 @@ const maxPageConns = 256
 // Page returns the read-only HTTP handler: metrics, the status page and the monitoring endpoints.
 func (o *Observers) Page() http.Handler {
 	s := statuspage.Source{
-		Status: o.Server.StatusHere, History: o.Server.History, Alive: func() error { return nil },
+		Status: o.publicStatus, History: func() []api.Move { return public(o.Server.History()) }, Alive: func() error { return nil },
 		Changed: func() <-chan struct{} { return nil }, Outages: &o.outages,
 	}
 	if o.Node != nil {
@@ -36,6 +38,18 @@ func (o *Observers) Page() http.Handler {
 	}
 	s.Metrics = metrics.Handler(metrics.Source{Status: s.Status, History: s.History, Instances: o.scrapedInstances, Timings: o.Timings.Timings})
 	return statuspage.Handler(s)
+}
+
+func (o *Observers) publicStatus() api.Status { return public(o.Server.StatusHere()) }
+
+// public omits what may hold a password, because the page needs no login: the output of commands, and the queries of URLs.
+func public[T any](v T) T {
+	return display.Rewritten(v, func(field, text string) string {
+		if field == "Output" {
+			return ""
+		}
+		return script.WithoutOutput(display.WithoutQueries(text))
+	})
 }
 
 // Timings collect durations from the daemon's parts. They are created before those parts, and so
@@ -91,7 +105,7 @@ func (o *Observers) watchOutages(ctx context.Context) {
 	const soonest, latest = time.Second, 5 * time.Second
 	for ctx.Err() == nil {
 		changed := o.Node.Changed()
-		o.outages.Note(o.Server.StatusHere(), time.Now())
+		o.outages.Note(o.publicStatus(), time.Now())
 		wait.Sleep(ctx, soonest)
 		select {
 		case <-changed:

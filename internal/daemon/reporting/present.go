@@ -17,8 +17,8 @@ import (
 
 // present returns this node's state in each instance of its file.
 func (o *Observers) present(s view) []hook.Present {
-	if o.Witness {
-		return nil // it never owns, nor stands by
+	if o.Witness || o.passive.Load() {
+		return nil // it neither serves nor stands by
 	}
 	reports := make(map[string]check.InstanceReport)
 	for _, r := range s.Checks.Instances {

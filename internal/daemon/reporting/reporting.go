@@ -61,6 +61,10 @@ type Config struct {
 	RunHook HookRunner
 	// Pair is unused without a cluster.
 	Pair Pair
+	// Passive leaves hooks, routes and announcements to keepalived until Succeed.
+	Passive bool
+	// KeepalivedReturns reports whether "raftvip migrate --undo" is starting keepalived.
+	KeepalivedReturns func() bool
 }
 
 // A HookRunner runs the commands of the hooks.
@@ -73,8 +77,8 @@ type Pair interface {
 	ApartRouted(group string) bool
 	// Routed reports whether the cluster is a pair under tiebreak routed.
 	Routed() bool
-	// Repeats returns hook.Ownership.Repeat of a group, by name.
-	Repeats(name string) uint64
+	// Repeats returns hook.Ownership.Repeat and hook.Present.Urgent of a group, by name.
+	Repeats(name string) (count uint64, urgent bool)
 }
 
 // Observers are the parts that follow this node's state.
@@ -95,6 +99,13 @@ type Observers struct {
 	outages  statuspage.Outages
 	// hadLeader is set once the cluster has had a leader since this daemon started.
 	hadLeader atomic.Bool
+
+	// expecting is set by ExpectKeepalived.
+	passive, expecting atomic.Bool
+	// legacy has the argument of Succeed until Routes has seen it, and inherited then has its items.
+	legacy      atomic.Pointer[[]string]
+	inherited   []route.Item
+	inheritance chan hook.Inheritance // cap 1
 }
 
 // New builds the observers and starts nothing.
@@ -104,14 +115,18 @@ func New(c Config) *Observers {
 		Log: c.Log, File: c.File, Present: o.presentForHooks, Snapshots: c.Snapshots, Runner: cmp.Or[hook.Runner](c.RunHook, o.runner), Started: c.Checks.Started, Say: c.Service.Status,
 		Path: filepath.Join(c.DataDir, hooksFile), Changed: c.Inputs,
 	})
+	if c.Passive {
+		o.passive.Store(true)
+		o.inheritance, o.Hooks.Inherit = make(chan hook.Inheritance, 1), o.awaitInheritance
+	}
 	if !c.Witness {
-		o.Routes = route.NewKeeper(route.Config{Kernel: c.Kernel, Wanted: o.items, Log: c.Log, Looked: o.Hooks.Wake, Told: func(all []route.Problem) {
+		o.Routes = route.NewKeeper(route.Config{Kernel: c.Kernel, Wanted: o.items, Inherited: o.inheritedItems, Log: c.Log, Looked: o.Hooks.Wake, Told: func(all []route.Problem) {
 			c.Checks.Miss(missing(c.File(), all))
 		}})
 		c.Snapshots.Subscribe(routesSubscriber{o.Routes})
 	}
 	if !c.Witness && c.Node != nil {
-		o.Hooks.AwaitRelease, o.Hooks.OverlapByDefault = o.awaitRelease, c.Pair.Routed
+		o.Hooks.AwaitRelease, o.Hooks.Routed = o.awaitRelease, c.Pair.Routed
 		o.Announcers = announce.New(announce.Config{
 			Log: c.Log, Node: c.Node.Self().Name, File: c.File, Instances: o.announced, Lease: c.Runners.Lease, Runner: o.runner, Sockets: c.Runners,
 			Note: c.Runners.Note, Snapshots: c.Snapshots, Changed: c.Inputs,
@@ -131,7 +146,7 @@ func (o *Observers) presentForHooks() []hook.Present {
 	all := o.present(s)
 	for i, p := range all {
 		if o.Node != nil && p.State == hook.Master {
-			all[i].Ownership.Repeat = o.Pair.Repeats(p.OwnedBy)
+			all[i].Ownership.Repeat, all[i].Urgent = o.Pair.Repeats(p.OwnedBy)
 		}
 	}
 	return routed(s.File, all, o.Routes.Tried)
@@ -140,7 +155,8 @@ func (o *Observers) presentForHooks() []hook.Present {
 // HookProgress says how far the hooks of a group have come, by its name.
 func (o *Observers) HookProgress(group string) routedpair.Hooks {
 	stage := o.Hooks.Stage(group)
-	return routedpair.Hooks{Claiming: stage == hook.Claiming, Releasing: stage == hook.Releasing, Idle: stage == hook.Idle}
+	began, ended := o.Hooks.LastClaim(group)
+	return routedpair.Hooks{Claiming: stage == hook.Claiming, Releasing: stage == hook.Releasing, Idle: stage == hook.Idle, Began: began, Ended: ended}
 }
 
 // ServeHooks starts the executor of hooks. The function that it returns runs shutdown_script and
@@ -156,5 +172,14 @@ func (o *Observers) ServeHooks() (end func()) {
 	}
 }
 
-// HookRuns returns the last run of each hook.
-func (o *Observers) HookRuns() []api.Hook { return o.Hooks.Runs() }
+// HookRuns returns the last run of each hook. The master hook of a routed standby is outdated: it fails whenever that node is cut off,
+// and nothing runs it again.
+func (o *Observers) HookRuns() []api.Hook {
+	runs := o.Hooks.Runs()
+	for i, run := range runs {
+		if o.Node != nil && o.Pair.Routed() && run.State == string(hook.Master) && !o.Hooks.IsMaster(hook.Subject{Kind: run.Kind, Name: run.Name}) {
+			runs[i].Outdated, runs[i].Retry = true, false
+		}
+	}
+	return runs
+}

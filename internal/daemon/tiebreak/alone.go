@@ -112,8 +112,9 @@ func (s *Service) someGroup(holds func(id string, v pair.View) bool) bool {
 func (d *description) alone(t state.Tiebreak) {
 	d.Away = &api.AwayPeer{Name: d.peer, Stopped: d.status.Peer.Stopping && !d.sighting.Runs, Runs: d.sighting.Runs, Serves: d.sighting.Serves}
 	d.Away.Gone = t.Mode == state.TiebreakLAN && d.peerGone && !d.Away.Runs
-	d.Away.Unreplaced = (d.heldBack && !d.Away.Stopped || d.deleted != "") && !d.serving
-	d.Away.MayServe = d.cutOff && !d.Away.Stopped
+	blind := t.Mode == state.TiebreakRouted // nothing shows whether the peer serves
+	d.Away.Unreplaced = (d.heldBack && !blind && !d.Away.Stopped || d.deleted != "") && !d.serving
+	d.Away.MayServe = (d.cutOff || blind) && !d.Away.Stopped
 	peer, start := d.absence(), d.howToReturn()
 	recover := hint.Say("start %s", d.peer).Risk("only if it is lost permanently, run", "raftvip recover")
 	hindered := func(fix hint.Hint, why string) { d.problem(fix, "%s, and %s cannot take over: %s", peer, d.self, why) }

@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pair/cloud"
 	"github.com/raftvip/raftvip/internal/pair/lan"
@@ -206,7 +207,7 @@ func (s *Service) cloudHindrance() (why string, f cloudFacts) {
 	}
 	why = "it must reach the provider's API"
 	if s.Routed() {
-		why = "it has only just started, or its interface has no carrier"
+		why = "it listens first after a start or a fault, or its interface has no carrier"
 	}
 	for id, g := range s.keeper.Vote().Groups() {
 		role, v := s.roleInCloud(id), g.View()
@@ -225,7 +226,7 @@ func (s *Service) cloudHindrance() (why string, f cloudFacts) {
 			peer, _ := s.peer()
 			why, f.despite = describeLoss(s.followOwnEnd(), peer.Name), "the interface"
 		case role.FailedFirst(v):
-			why, f.despite = "its check "+s.node.Known().Settings.Check+" fails, and has failed since before its peer fell silent", "the check"
+			why, f.despite = "its check "+display.WithoutQuery(s.node.Known().Settings.Check)+" fails, and has failed since before its peer fell silent", "the check"
 		}
 	}
 	return why, f

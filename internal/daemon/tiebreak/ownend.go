@@ -5,9 +5,12 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
+	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/pair/cloud"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/sys/netcard"
@@ -18,6 +21,9 @@ import (
 type ownEnd struct {
 	mu  sync.Mutex
 	end cloud.LocalEndpoint
+	// way is like end, but may be on a tunnel. returned is when it last ceased to be lost, or 0.
+	way      cloud.LocalEndpoint
+	returned time.Duration
 	// examined is the index of the last interface that Env.IsCard has judged, and isCard the result.
 	examined int
 	isCard   bool
@@ -35,16 +41,40 @@ func (s *Service) followOwnEnd() cloud.LocalEndpoint {
 		return o.end
 	}
 	o.end = o.end.See(now, links)
+	wasLost := o.way.Lost
+	o.way = o.way.See(now, links)
+	if wasLost && !o.way.Lost {
+		o.returned = now
+	}
 	for _, g := range groups {
 		if o.end.Explains(now, g.View()) {
 			return o.end
 		}
 	}
 	o.end = cloud.LocalEndpoint{}
-	if addr, link, found := s.towardsPeer(links); found && s.isCardLocked(link) {
+	addr, link, found := s.towardsPeer(links)
+	if found && s.isCardLocked(link) {
 		o.end = cloud.LocalEndpoint{Addr: addr, Link: link.Name}
 	}
+	if hearsPeer := !s.someGroup(func(_ string, v pair.View) bool { return v.Quiet() }); found && (hearsPeer || !o.way.Addr.IsValid()) {
+		o.way = cloud.LocalEndpoint{Addr: addr, Link: link.Name}
+	}
 	return o.end
+}
+
+// listensFrom returns cloud.Role.ListensFrom. The start-up delay is for a network that comes up late, so it ends when the peer is heard.
+func (s *Service) listensFrom(peer string) time.Duration {
+	s.ownEnd.mu.Lock()
+	returned := s.ownEnd.returned
+	s.ownEnd.mu.Unlock()
+	if slices.ContainsFunc(s.node.Reports(), func(r cluster.SeenReport) bool { return r.NodeID == peer }) {
+		return returned
+	}
+	global := s.cfg.File().Global
+	if global.StartupDelay > 0 {
+		returned = max(returned, s.began+global.StartupDelay)
+	}
+	return max(returned, global.DelayAfterBoot)
 }
 
 // towardsPeer returns the local address at which the peer's packets arrive, if a running interface has it.
@@ -109,10 +139,11 @@ func (s *Service) roleInCloud(group string) cloud.Role {
 	}
 	role := roleIn(group)
 	if g := s.keeper.Vote().Groups()[group]; g != nil {
+		end := s.followOwnEnd()
 		if peer, _ := s.peer(); role.Routed {
+			role.ListensFrom, role.Traffic = s.listensFrom(peer.ID), s.traffic.of(group).Traffic
 			role.Rival, role.LowerID = s.claims.rival(group, g.View().Promise), s.node.Self().NodeID < peer.ID
 		}
-		end := s.followOwnEnd()
 		// Any routed pair may have a direct cable. While that is down, the tracking of the interface decides, as in keepalived.
 		mayBeCable := role.Routed && end.Lost || s.mayHaveDirectCable()
 		role.EndLost = end.Explains(boottime.Now(), g.View()) && !mayBeCable

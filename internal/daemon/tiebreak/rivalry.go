@@ -29,14 +29,23 @@ type rivalry struct {
 	hooks func(name string) routed.Hooks
 
 	mu      sync.Mutex
-	repeats map[string]uint64 // hook.Ownership.Repeat, by the name of the group
+	repeats map[string]repetition // by the name of the group
+	// deliveries is by the ID of the group.
+	deliveries map[string]routed.Delivery
 }
 
-// Repeats returns hook.Ownership.Repeat of a group, by name.
-func (s *Service) Repeats(name string) uint64 {
+// A repetition is the newest one of a group's master hook.
+type repetition struct {
+	count uint64
+	// asked means that it corrects the peer's hook. That hook has not paused, so the repetition is urgent once clients reach the peer.
+	asked, urgent bool
+}
+
+// Repeats returns hook.Ownership.Repeat and hook.Present.Urgent of a group, by name.
+func (s *Service) Repeats(name string) (count uint64, urgent bool) {
 	s.rivalry.mu.Lock()
 	defer s.rivalry.mu.Unlock()
-	return s.rivalry.repeats[name]
+	return s.rivalry.repeats[name].count, s.rivalry.repeats[name].urgent
 }
 
 // settleRivalry follows the doubts of all groups until ctx ends.
@@ -68,7 +77,7 @@ func (s *Service) stepDoubts(ctx context.Context, doubts map[string]routed.Doubt
 	for id, g := range s.keeper.Vote().Groups() {
 		v, was := g.View(), doubts[id]
 		d, ask := was.Step(time.Now(), s.rivalryFacts(id, v))
-		if ask && s.askToRepeat(ctx, repeatRequest{id, d.Overlap(time.Now())}) {
+		if ask && s.tellPeer(ctx, pathRepeat, repeatRequest{id, d.Overlap(time.Now())}) {
 			d = d.Asked()
 		}
 		doubts[id] = d
@@ -95,17 +104,17 @@ type repeatRequest struct {
 	routed.Overlap
 }
 
-// askToRepeat reports whether the peer has confirmed.
-func (s *Service) askToRepeat(ctx context.Context, in repeatRequest) bool {
+// tellPeer sends a reason to repeat the master hook, and reports whether the peer has confirmed.
+func (s *Service) tellPeer(ctx context.Context, path string, in any) bool {
 	ctx, cancel := context.WithTimeout(wait.Urgently(ctx), max(tellWithin, s.node.Known().Heartbeat.Current))
 	defer cancel()
 	peer, paired := s.peer()
 	if !paired {
 		return false
 	}
-	err := s.node.Call(ctx, peer.Address, pathRepeat, in, nil)
+	err := s.node.Call(ctx, peer.Address, path, in, nil)
 	if err != nil {
-		s.cfg.Log.Debug("cannot ask the peer to repeat its hooks", "group", in.Group, "error", err)
+		s.cfg.Log.Debug("cannot ask the peer to repeat its hooks", "request", in, "error", err)
 	}
 	return err == nil
 }
@@ -117,11 +126,15 @@ func (s *Service) repeatHere(_ context.Context, in repeatRequest) (api.Done, err
 		return api.Done{}, nil
 	}
 	name := s.node.GroupName(in.Group)
-	s.rivalry.mu.Lock()
-	s.rivalry.repeats[name]++
-	s.rivalry.mu.Unlock()
 	s.cfg.Log.Info("the owner repeats its hooks for MASTER, because the network may deliver to the peer", "group", name)
 	s.cfg.Owners.NoteRival(in.Group, peer.Name, in.Overlap)
-	s.cfg.Changed.Notify()
+	s.repeat(name, true)
 	return api.Done{}, nil
+}
+
+func (s *Service) repeat(name string, asked bool) {
+	s.rivalry.mu.Lock()
+	s.rivalry.repeats[name] = repetition{count: s.rivalry.repeats[name].count + 1, asked: asked}
+	s.rivalry.mu.Unlock()
+	s.cfg.Changed.Notify()
 }

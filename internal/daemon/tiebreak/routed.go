@@ -25,15 +25,16 @@ func (s *Service) Routed() bool { return s.keeper.Status().Pair.Tiebreak.Mode ==
 // ApartRouted reports whether a group misses its peer under tiebreak routed.
 func (s *Service) ApartRouted(group string) bool { return s.Routed() && s.apart(group) }
 
-// WantedTimeout is cluster.Options.WantedHeartbeat. Under routed it is keepalived's, unless the operator has chosen
-// a timeout: nothing but silence shows that the peer is dead, and a needless move is expensive.
+// WantedTimeout is cluster.Options.WantedHeartbeat. It is keepalived's where a needless move is expensive, unless the
+// operator has chosen a timeout: under routed, and where migrate has found a master hook.
 func (s *Service) WantedTimeout() time.Duration {
 	known, file := s.node.Known(), s.cfg.File()
 	chosen := settings.Node{Cluster: known.Settings, File: file}.Timeout().Is != 0 || known.Heartbeat.Configured != cluster.AutoHeartbeatMin
-	if known.Pair.Tiebreak.Mode != state.TiebreakRouted || chosen {
+	isPatient := known.Pair.Tiebreak.Mode == state.TiebreakRouted || file.KeepsTimeout()
+	if !isPatient || chosen {
 		return 0
 	}
-	return file.HeartbeatLimit(cluster.AutoHeartbeatMin, file.RoutedTimeout())
+	return file.HeartbeatLimit(cluster.AutoHeartbeatMin, file.KeepalivedTimeout())
 }
 
 // The causes for which lan cannot work, as they travel between the nodes.

@@ -24,6 +24,7 @@ import (
 	"github.com/raftvip/raftvip/internal/pair/lan"
 	"github.com/raftvip/raftvip/internal/pair/routed"
 	"github.com/raftvip/raftvip/internal/register"
+	"github.com/raftvip/raftvip/internal/sys/arrivals"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
@@ -51,6 +52,7 @@ type Owners interface {
 	OwnerOnLAN(group string) lan.Owner
 	RoleInCloud(group string) cloud.Role
 	RoleRouted(group string) cloud.Role
+	Work(group string) (addresses []netip.Addr, hasWork bool)
 	Tenure(group string) routed.Tenure
 	NoteRival(group, peer string, o routed.Overlap)
 	Reconsider()
@@ -84,6 +86,8 @@ type Env struct {
 	Register pair.Register
 	// IsCard is netcard.Is.
 	IsCard func(index int) (bool, error)
+	// WatchArrivals is arrivals.Watch.
+	WatchArrivals func(context.Context, arrivals.Filter, func()) error
 }
 
 // A Service runs the tie-breakers of one daemon.
@@ -98,6 +102,9 @@ type Service struct {
 	ownEnd     ownEnd
 	rivalry    rivalry
 	claims     claims
+	traffic    traffic
+	// began is the start of the daemon.
+	began time.Duration
 	// setting serializes the changes of the tie-breaker that start on this node, and committing those
 	// that it commits as leader. preparing serializes the writes of ssh keys.
 	setting, committing, preparing wait.Mutex
@@ -110,8 +117,9 @@ type Service struct {
 
 // New returns a Service. Give Keeper to the cluster node, and then call Attach.
 func New(c Config) *Service {
-	s := &Service{cfg: c, reloaded: make(chan struct{}, 1)}
-	s.rivalry = rivalry{woken: make(wait.Token, 1), repeats: make(map[string]uint64)}
+	s := &Service{cfg: c, began: boottime.Now(), reloaded: make(chan struct{}, 1)}
+	s.rivalry = rivalry{woken: make(wait.Token, 1), repeats: make(map[string]repetition), deliveries: make(map[string]routed.Delivery)}
+	s.traffic.groups = make(map[string]groupTraffic)
 	s.claims.changed = make(wait.Token, 1)
 	s.keeper = pair.NewKeeper(pair.Config{Log: c.Log, Now: boottime.Now, Open: s.openRegister, Fit: c.Owners.Fit})
 	if err := s.waiver.load(c.DataDir); err != nil {
@@ -155,6 +163,7 @@ func (s *Service) Run(ctx context.Context) {
 	tasks.Go(func() { s.reportCloud(ctx) })
 	tasks.Go(func() { s.sendClaims(ctx) })
 	tasks.Go(func() { s.settleRivalry(ctx) })
+	tasks.Go(func() { s.watchTraffic(ctx) })
 	tasks.Go(func() { s.waiver.keepSaved(ctx) })
 	s.follow(ctx)
 }
@@ -172,6 +181,7 @@ func (s *Service) Routes(node, control *http.ServeMux) {
 	api.HandlePeer(node, pathTest, func(ctx context.Context, _ struct{}) (pair.Preflight, error) { return s.testHere(ctx), nil })
 	api.HandlePeer(node, pair.PathClaims, s.hearClaims)
 	api.HandlePeer(node, pathRepeat, s.repeatHere)
+	api.HandlePeer(node, pathStray, s.hearStray)
 	api.HandlePeer(node, pathTry, s.tryHere)
 	api.HandlePeer(node, pathLogin, s.loginHere)
 	api.HandlePeer(node, pathRace, s.trial.race)

@@ -392,6 +392,9 @@ func putKeepalived(put putter, st api.Status, instances []Instance) {
 			put(keepalivedSent, float64(in.VRRP.Sent), name, link, vrid)
 			put(keepalivedReceived, float64(in.VRRP.Received), name, link, vrid)
 		}
+		if len(in.File.Addresses) == 0 && !in.File.Attaches() {
+			put(keepalivedState, float64(in.State), name, link, vrid, "")
+		}
 		for _, a := range in.File.Addresses {
 			f := keepalivedState
 			if a.Excluded {

@@ -1,6 +1,6 @@
 // Package clientpath finds signs that clients would not reach a service on this node: a wrong listening address,
 // a missing default route, packet loss, a peer that uses another LAN, or one that is not reached where it advertises.
-// It sends no probe. Each sign is a guess, so it is only reported.
+// It sends no probe. Each sign is a guess, so it is only reported. The Report also carries the wrong deliveries of a routed pair.
 package clientpath
 
 import (
@@ -35,6 +35,8 @@ type Report struct {
 	Untranslated bool `json:"untranslated,omitempty"`
 	// DownLink names the interface with the advertised address, while that is down or has no carrier.
 	DownLink string `json:"down_link,omitempty"`
+	// Misdelivered names the groups that this node of a routed pair owns, and whose clients reach only its peer.
+	Misdelivered []string `json:"misdelivered,omitempty"`
 }
 
 // A DefaultRoute says whether a node has one for an address family.
@@ -75,7 +77,9 @@ type Config struct {
 	IsOwn   func(address string) bool
 	// DownLink returns Report.DownLink.
 	DownLink func() string
-	Log      *slog.Logger
+	// Misdelivered returns Report.Misdelivered.
+	Misdelivered func() []string
+	Log          *slog.Logger
 }
 
 // A Watcher keeps the Report of one node.
@@ -94,7 +98,9 @@ func (w *Watcher) Report() Report {
 	if w == nil || w.report.Load() == nil {
 		return Report{}
 	}
-	return *w.report.Load()
+	r := *w.report.Load()
+	r.Misdelivered = w.Misdelivered() // the end of an outage must not wait for the next look
+	return r
 }
 
 // Run looks until ctx ends.

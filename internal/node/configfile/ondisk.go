@@ -18,7 +18,7 @@ const maxDrift = 10
 // OnDisk inspects the file as the next reload or start would read it.
 func (f *File) OnDisk(s Settings) *doctor.File {
 	s.Stage = f.Config().Stage
-	c, path, err := s.LoadConfig()
+	c, path, read, err := s.load(false)
 	out := &doctor.File{Path: display.Clean(path)}
 	if err != nil {
 		out.Error, out.Errors = display.Clean(err.Error()), 1
@@ -28,6 +28,8 @@ func (f *File) OnDisk(s Settings) *doctor.File {
 		}
 	} else {
 		out.Unread = !reflect.DeepEqual(c, f.Config().Under(state.Settings{}))
+		_, inForce := f.Snapshot()
+		out.Edited = display.Clean(firstEdited(c.Files, read, inForce))
 	}
 	for _, text := range f.Drift() {
 		if len(out.Drift) < maxDrift {
@@ -35,6 +37,16 @@ func (f *File) OnDisk(s Settings) *doctor.File {
 		}
 	}
 	return out
+}
+
+// firstEdited returns the first of the paths whose text differs between two snapshots, or "".
+func firstEdited(paths []string, a, b Snapshot) string {
+	for _, path := range paths {
+		if a.Files[path] != b.Files[path] {
+			return path
+		}
+	}
+	return ""
 }
 
 // usableOnDisk reads the file. ok is false if the file has errors, or is empty or missing, as it is for a

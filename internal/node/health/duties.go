@@ -21,6 +21,8 @@ type Duties struct {
 	// Instances names the first instances that have any of those, and File has the first of them. The names are the cluster's.
 	Instances []string `json:"instances,omitempty"`
 	File      string   `json:"file,omitempty"`
+	// Migrated is true if the node starts from the file that migrate has written.
+	Migrated bool `json:"migrated,omitempty"`
 	// Acting are those of Instances that have routes, or hooks apart from their sync group's. Version 0.7.0 omits it.
 	Acting []string `json:"acting,omitempty"`
 	// MasterDown and CheckCycle are those of policy.Node. Only the node itself needs the second.
@@ -43,6 +45,7 @@ func masterDown(in *config.Instance) time.Duration {
 // DutiesOf reads the duties for the instances of a group from a file.
 func DutiesOf(file *config.Config, instances []state.Instance) (d Duties) {
 	filed := file.InstancesFor(instances)
+	d.Migrated = file.Migration != nil
 	for _, shared := range instances {
 		in := filed[shared.Name]
 		if in == nil {
@@ -108,6 +111,8 @@ type Lack struct {
 	Node, File      string // where the instance is
 	// OnlyChecks is set if the node could serve the instance's addresses all the same.
 	OnlyChecks bool
+	// MigratedHere and MigratedThere are Duties.Migrated of the node with the lack, and of Node.
+	MigratedHere, MigratedThere bool
 }
 
 // String reads well after "lacks". It is "" for no lack.
@@ -137,6 +142,7 @@ func LackOf(s *state.State, id string, reports map[string]Seen) Lack {
 				continue
 			}
 			l := Lack{Instance: display.Clean(name), Kinds: theirs.Beyond(Duties{}), Node: other.Name, File: display.Clean(theirs.File)}
+			l.MigratedHere, l.MigratedThere = own.Duties.Migrated, theirs.Migrated
 			l.OnlyChecks = !lacksKind && !slices.Contains(theirs.Acting, name)
 			if found.Node == "" || l.precedes(found) {
 				found = l

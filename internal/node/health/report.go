@@ -50,6 +50,8 @@ type GroupReport struct {
 	Services []api.Service `json:"services,omitempty"`
 	// Ports are where the other nodes may knock.
 	Ports []service.Port `json:"ports,omitempty"`
+	// Untracked is for status only.
+	Untracked service.Untracked `json:"untracked,omitzero"`
 }
 
 // A NodeReport is a node's health report.

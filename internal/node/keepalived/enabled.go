@@ -42,7 +42,7 @@ type unit struct {
 	name, fileState string
 	active          bool
 	command         string
-	// wantedBy includes the units that require this one.
+	// wantedBy includes the units that require, bind or uphold this one.
 	wantedBy []string
 }
 
@@ -74,7 +74,7 @@ func (s Services) AtNextBoot(ctx context.Context, addresses []netip.Addr) (all [
 	if len(addresses) == 0 {
 		return nil
 	}
-	const properties = "--property=Id,UnitFileState,ActiveState,ExecStart,WantedBy,RequiredBy"
+	const properties = "--property=Id,UnitFileState,ActiveState,ExecStart,WantedBy,RequiredBy,BoundBy,UpheldBy"
 	shown, err := systemctl.Run(ctx, append([]string{"show", properties}, packagedUnits...)...)
 	if err != nil {
 		return []Warning{cannotTell("keepalived", err)}
@@ -120,7 +120,7 @@ func parseUnit(block string) (u unit) {
 			u.name = value
 		case "UnitFileState":
 			u.fileState = value
-		case "WantedBy", "RequiredBy":
+		case "WantedBy", "RequiredBy", "BoundBy", "UpheldBy":
 			u.wantedBy = append(u.wantedBy, systemctl.Words(value)...)
 		case "ActiveState":
 			u.active = value == "active"

@@ -45,6 +45,8 @@ func TestAtNextBootWarnsOnlyOfAnUnblockedRival(t *testing.T) {
 		"an init script":         {files{file: ours}, "=enabled", "=generated\nWantedBy=multi-user.target", disable},
 		"a disabled init script": {files{file: ours}, "=enabled", "=generated\nWantedBy=", ""},
 		"wanted by another":      {files{file: ours}, "=enabled", "=disabled\nWantedBy=haproxy.service", "from the dependencies of haproxy.service"},
+		"bound by another":       {files{file: ours}, "=enabled", "=disabled\nBoundBy=haproxy.service", "from the dependencies of haproxy.service"},
+		"upheld by another":      {files{file: ours}, "=enabled", "=disabled\nUpheldBy=app.target", "from the dependencies of app.target"},
 		"masked, but wanted":     {files{file: ours}, "=enabled", "=masked\nRequiredBy=haproxy.service", ""},
 		"running":                {files{file: ours}, "ActiveState=inactive", "ActiveState=active", ""},
 		"a name of raftvip":      {files{file: ours}, "Id=keepalived", "Id=raftvip", ""},

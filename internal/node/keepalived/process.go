@@ -48,6 +48,8 @@ type Process struct {
 	File, ConfigID string
 	// PIDFile is the value of -p.
 	PIDFile string
+	// Umask is the value of -u.
+	Umask string
 	// OtherFiles are further files that exist and that it may have read in place of File.
 	OtherFiles []string
 	// Root is where the files of its container are seen, or "" if it has this machine's.
@@ -152,7 +154,8 @@ func parse(name string, argv []string) (p Process, ok bool) {
 	vrrp, lvs := flags.BoolP("vrrp", "P", false, ""), flags.BoolP("check", "C", false, "")
 	test, keeps := flags.BoolP("config-test", "t", false, ""), flags.BoolP("dont-release-vrrp", "V", false, "")
 	pidFile, snmp := flags.StringP("pid", "p", "", ""), flags.BoolP("snmp", "x", false, "")
-	for _, short := range strings.Split("rcbsuSA", "") { // a value may be attached to these
+	umask := flags.StringP("umask", "u", "", "")
+	for _, short := range strings.Split("rcbsSA", "") { // a value may be attached to these
 		flags.StringP(short, short, "", "")
 	}
 	for _, short := range strings.Split("nlDdRIXGBeam", "") { // these may be grouped with -f
@@ -161,7 +164,7 @@ func parse(name string, argv []string) (p Process, ok bool) {
 	args := slices.DeleteFunc(slices.Clone(argv[1:]), func(a string) bool { return strings.HasPrefix(a, "-g") })
 	ok = flags.Parse(args) == nil && !*test && argv[0] != ""
 	return Process{
-		Name: name, Argv: argv, File: *file, ConfigID: *id, PIDFile: *pidFile, KeepsAddresses: *keeps, SNMP: *snmp,
+		Name: name, Argv: argv, File: *file, ConfigID: *id, PIDFile: *pidFile, Umask: *umask, KeepsAddresses: *keeps, SNMP: *snmp,
 		VRRP: *vrrp || !*lvs, LVS: *lvs || !*vrrp,
 	}, ok
 }

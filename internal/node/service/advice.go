@@ -2,6 +2,7 @@ package service
 
 import (
 	"fmt"
+	"maps"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -17,22 +18,26 @@ import (
 // An Offer is a command that would improve a site, and what it gains.
 type Offer struct{ Gain, Command string }
 
-// Offers suggests tracking the services whose processes the file's checks look for. runs reports whether systemd runs a
-// service of that name.
-func Offers(file *config.Config, tracked []string, runs func(name string) bool) (all []Offer) {
+// Offers suggests tracking the services whose processes the file's checks look for. serviceOf is Finder.ServiceOf.
+func Offers(file *config.Config, tracked []string, serviceOf func(process string) string) (all []Offer) {
 	hasMasterHook := slices.ContainsFunc(file.Instances, file.HasMasterHook)
-	names := slices.DeleteFunc(checkedForAllGroups(file), func(name string) bool {
+	processOf := make(map[string]string)
+	for _, process := range checkedForAllGroups(file) {
+		name := serviceOf(process)
 		// A restart would become a failover, which costs data if a hook promotes the standby.
 		mayHaveRole := file.SelectsWriter() || hasMasterHook && !settings.IsProxy(name)
-		return slices.Contains(tracked, name) || mayHaveRole || HookControls(file, name) || !runs(name)
-	})
+		if name != "" && !slices.Contains(tracked, name) && !mayHaveRole && !HookControls(file, name) && !HookControls(file, process) {
+			processOf[name] = process
+		}
+	}
+	names := slices.Sorted(maps.Keys(processOf))
 	hasOtherService := slices.ContainsFunc(slices.Concat(names, tracked), func(name string) bool { return !settings.IsProxy(name) })
 	cannotDrain := func(in *config.Instance) bool {
 		return in.DrainWritten && in.DrainConnections == 0 || in.DrainObstacle() != ""
 	}
 	drains := !hasOtherService && !slices.ContainsFunc(file.Instances, cannotDrain)
 	for _, name := range names {
-		gain := fmt.Sprintf("a check looks for the process %s; if raftvip tracks its service too, the addresses leave before a restart", name)
+		gain := fmt.Sprintf("a check looks for the process %s; if raftvip tracks its service too, the addresses leave before a restart", processOf[name])
 		switch {
 		case drains:
 			gain += ", and downloads finish"

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/testutil"
@@ -47,7 +48,7 @@ func TestWhenTrackingIsOffered(t *testing.T) {
 			t.Fatal(name, problems)
 		}
 		var got []string
-		for _, o := range Offers(file, tt.tracked, func(unit string) bool { return unit != "java" }) {
+		for _, o := range Offers(file, tt.tracked, func(process string) string { return strings.TrimPrefix(process, "java") }) {
 			got = append(got, strings.TrimPrefix(o.Command, "raftvip service track "))
 		}
 		if !slices.Equal(got, strings.Fields(tt.want)) {
@@ -69,7 +70,7 @@ func TestOfferPromisesDownloadsOnlyIfTheyDrain(t *testing.T) {
 		if file == nil {
 			t.Fatal(problems)
 		}
-		if got := Offers(file, strings.Fields(tt.tracked), func(string) bool { return true }); len(got) != 1 || !strings.HasSuffix(got[0].Gain, tt.want) {
+		if got := Offers(file, strings.Fields(tt.tracked), func(process string) string { return process }); len(got) != 1 || !strings.HasSuffix(got[0].Gain, tt.want) {
 			t.Errorf("%+v: the offers are %q", tt, got)
 		}
 	}
@@ -83,10 +84,35 @@ func TestWhichUnitSkipsTheBoot(t *testing.T) {
 		"UnitFileState=disabled WantedBy=app.target":                    false,
 		"UnitFileState=disabled RequiredBy=app.service":                 false,
 		"UnitFileState=disabled TriggeredBy=haproxy.socket":             false,
+		"UnitFileState=disabled BoundBy=app.service":                    false,
+		"UnitFileState=disabled UpheldBy=app.target":                    false,
 		"UnitFileState=generated":                                       false,
 	} {
 		if got := shown(properties, "").SkipsBoot(); got != want {
 			t.Errorf("%s: got %v, want %v", properties, got, want)
+		}
+	}
+}
+
+func TestServiceIsFoundByItsMainProcess(t *testing.T) {
+	proc := fstest.MapFS{}
+	for pid, p := range map[string][2]string{
+		"10": {"hapee-lb", "hapee-3.0-lb"}, "11": {"hapee-lb", "hapee-3.0-lb"}, "21": {"java", "supervisor"},
+		"30": {"redis-server", "redis@a"}, "40": {"redis-server", "redis@b"}, "50": {"a-very-long-pro", "long"},
+	} {
+		proc[pid+"/comm"] = &fstest.MapFile{Data: []byte(p[0] + "\n")}
+		proc[pid+"/cgroup"] = &fstest.MapFile{Data: []byte("0::/system.slice/" + p[1] + ".service\n")}
+	}
+	mains := map[string]int{"hapee-3.0-lb": 10, "supervisor": 20, "redis@a": 30, "redis@b": 40, "long": 50, "nginx": 60}
+	finder := Finder{
+		Show:  func(service string) (int, bool) { return mains[service], mains[service] != 0 },
+		Units: func(process string) map[int]string { return UnitsOfProcesses(proc, process) },
+	}
+	for process, want := range map[string]string{
+		"hapee-lb": "hapee-3.0-lb", "nginx": "nginx", "a-very-long-program": "long", "java": "", "redis-server": "", "absent": "",
+	} {
+		if got := finder.ServiceOf(process); got != want {
+			t.Errorf("ServiceOf(%q) = %q, want %q", process, got, want)
 		}
 	}
 }

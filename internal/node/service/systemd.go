@@ -30,7 +30,7 @@ func trackingUnit(name string) string { return trackingPrefix + name + ".service
 
 const shownProperties = "--property=LoadState,ActiveState,SubState,Result,Job,MainPID,NRestarts,ControlGroup," +
 	"InactiveExitTimestampMonotonic,ActiveEnterTimestampMonotonic," +
-	"Type,RestartMode,UnitFileState,RemainAfterExit,TriggeredBy,ExecStart,ExecReload,PIDFile,NotifyAccess,Wants,WantedBy,RequiredBy"
+	"Type,RestartMode,UnitFileState,RemainAfterExit,TriggeredBy,ExecStart,ExecReload,PIDFile,NotifyAccess,Wants,WantedBy,RequiredBy,BoundBy,UpheldBy"
 
 // Show implements Manager.
 func (Systemd) Show(ctx context.Context, name string) (Unit, error) {
@@ -87,7 +87,7 @@ func parseUnit(out string) (u Unit, job, cgroup string) {
 			u.ReloadCommands += strings.Count(value, "{ path=")
 		case "Wants":
 			u.Wants = systemctl.Words(value)
-		case "WantedBy", "RequiredBy":
+		case "WantedBy", "RequiredBy", "BoundBy", "UpheldBy":
 			u.WantedBy = append(u.WantedBy, systemctl.Words(value)...)
 		default:
 			if to := texts[key]; to != nil {

@@ -43,6 +43,8 @@ type Manager interface {
 	Watch(ctx context.Context, changed func()) error
 	// Show asks systemd about any service.
 	Show(ctx context.Context, name string) (Unit, error)
+	// ServiceOf returns the service that has the cgroup with an ID, or "".
+	ServiceOf(cgroup uint64) string
 	// Processes yields the processes in some cgroups, the youngest of each first.
 	Processes([]Cgroup) iter.Seq[Process]
 	// AwaitExit waits for the end of the main process of a unit, which must have one and a cgroup.
@@ -60,6 +62,8 @@ type Config struct {
 	IsVirtual func(netip.Addr) bool
 	// Owning reports whether this node owns any addresses.
 	Owning func() bool
+	// BoundElsewhere returns Untracked.Bound of the other members' last reports. If it is nil, untracked services are ignored.
+	BoundElsewhere func() []Bound
 	// Changed is notified when a state or a port has changed.
 	Changed *wait.Signal
 	Log     *slog.Logger
@@ -80,6 +84,7 @@ type Tracker struct {
 	woken             wait.Token
 	ports             portList
 	checked, required urlWatch
+	untracked         atomic.Pointer[Untracked]
 	// unattributed is set if the kernel does not say which service a socket belongs to.
 	unattributed atomic.Bool
 	// loops and exitWatches belong to Run.
@@ -92,6 +97,7 @@ type Tracker struct {
 
 // New returns a Tracker.
 func New(c Config) *Tracker {
+	c.Sockets = &sharedSockets{sockets: c.Sockets}
 	t := &Tracker{Config: c, woken: make(wait.Token, 1), all: make(map[string]*tracked), ports: portList{overflowed: make(map[uint16]time.Time)}}
 	t.exitWatches = make(map[string]context.CancelFunc)
 	t.checked = urlWatch{of: func(s state.Settings) string { return s.Check }, timeout: checkTimeout}
@@ -109,7 +115,10 @@ func (t *Tracker) Ranking(instances []state.Instance) []api.Service {
 	}
 	file, cluster := t.File.Config(), t.Cluster.Known()
 	names := Of(instances, file, cluster)
-	all := t.States(names, len(names) > 0 && file.MovesSlowly(instances))
+	var all []api.Service
+	if len(names) > 0 {
+		all = t.States(names, OutwaitsRestart(instances, file, cluster))
+	}
 	if url := cluster.Settings.Check; url != "" {
 		all = append(all, describe(t.checked.stateOf(url).Service, time.Now()))
 	}
@@ -117,8 +126,8 @@ func (t *Tracker) Ranking(instances []state.Instance) []api.Service {
 }
 
 // States returns the states of some services. The caller asks at least once a second, so a service
-// ceases to be new without a timer. With slowMove, a move takes longer than a restart, so a service counts as new during one.
-func (t *Tracker) States(names []string, slowMove bool) (out []api.Service) {
+// ceases to be new without a timer. A service counts as new during a restart if outwaits, which may be nil, says so.
+func (t *Tracker) States(names []string, outwaits func(name string) bool) (out []api.Service) {
 	if t == nil || len(names) == 0 {
 		return nil
 	}
@@ -127,7 +136,7 @@ func (t *Tracker) States(names []string, slowMove bool) (out []api.Service) {
 	for _, name := range names {
 		s := t.getLocked(name)
 		shown := describe(s.shown, time.Now())
-		if slowMove && s.returnsSoon(time.Now()) {
+		if outwaits != nil && outwaits(name) && s.returnsSoon(time.Now()) {
 			shown.State = api.ServiceNew
 		}
 		out = append(out, shown)
@@ -229,9 +238,11 @@ func (t *Tracker) Run(ctx context.Context) {
 	}
 	watch, inspect := onDemand(func() { t.watch(ctx) }), onDemand(func() { t.inspect(ctx) })
 	check, require := onDemand(func() { t.watchURL(ctx, &t.checked) }), onDemand(func() { t.watchURL(ctx, &t.required) })
+	untracked := onDemand(func() { defer t.Sockets.Close(); t.watchUntracked(ctx) })
 	for ctx.Err() == nil {
 		file, cluster := t.File.Config(), t.Cluster.Known()
 		names := wanted(file, cluster)
+		untracked(t.BoundElsewhere != nil && len(cluster.Nodes) > 1)
 		watch(len(names) > 0)
 		inspect(len(names) > 0 || NamesPorts(file))
 		check(cluster.Settings.Check != "")

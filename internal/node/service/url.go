@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/check/urlcheck"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -41,13 +42,14 @@ const (
 //   - Checking implies api.ServiceUp and no doubt. Only a change of the URL leads back to checking (stateOf).
 //   - State is api.ServiceUp or api.ServiceDown. A URL that is down has a Detail, and the Cause api.ServiceFailed.
 type urlState struct {
+	// Service is named after the URL without its query.
 	api.Service
 	// doubted is when the first of the latest requests began that all contradict the state, or zero.
 	doubted time.Time
 }
 
 func newURLState(url string) urlState {
-	return urlState{Service: api.Service{Name: url, State: api.ServiceUp, Checking: true}}
+	return urlState{Service: api.Service{Name: display.WithoutQuery(url), State: api.ServiceUp, Checking: true}}
 }
 
 // step takes the result of a request. failure is "" if it has passed. A single result changes no known state.
@@ -79,24 +81,31 @@ func (s urlState) step(failure string, began, now time.Time, owning bool) urlSta
 type urlWatch struct {
 	of      func(state.Settings) string
 	timeout time.Duration
-	state   atomic.Pointer[urlState]
+	state   atomic.Pointer[urlResult]
+}
+
+// A urlResult is a state with its whole URL.
+type urlResult struct {
+	url string
+	urlState
 }
 
 func (w *urlWatch) stateOf(url string) urlState {
-	if s := w.state.Load(); s != nil && s.Name == url {
-		return *s
+	if s := w.state.Load(); s != nil && s.url == url {
+		return s.urlState
 	}
 	return newURLState(url)
 }
 
 func (t *Tracker) watchURL(ctx context.Context, w *urlWatch) {
 	for pause := time.Duration(0); wait.Sleep(ctx, pause) == nil; {
-		s := w.stateOf(w.of(t.Cluster.Known().Settings))
+		url := w.of(t.Cluster.Known().Settings)
+		s := w.stateOf(url)
 		next := s
 		if s.Name != "" {
-			next = t.request(ctx, w, s)
+			next = t.request(ctx, w, url, s)
 		}
-		w.state.Store(&next)
+		w.state.Store(&urlResult{url, next})
 		if next.Service != s.Service {
 			t.Changed.Notify()
 			t.Log.Info("the cluster's check has a new result", "url", s.Name, "passes", next.State == api.ServiceUp, "reason", next.failure())
@@ -116,11 +125,11 @@ func (s urlState) failure() string {
 	return ""
 }
 
-func (t *Tracker) request(ctx context.Context, w *urlWatch, s urlState) urlState {
+func (t *Tracker) request(ctx context.Context, w *urlWatch, url string, s urlState) urlState {
 	began := time.Now()
 	bounded, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
-	err := t.Manager.Request(bounded, s.Name)
+	err := t.Manager.Request(bounded, url)
 	if ctx.Err() != nil {
 		return urlState{Service: s.Service}
 	}
@@ -141,7 +150,7 @@ func Failure(err error) string {
 	case errors.Is(err, context.DeadlineExceeded):
 		return "timed out"
 	}
-	return fmt.Sprintf("%.200s", err)
+	return fmt.Sprintf("%.200s", display.WithoutQueries(err.Error()))
 }
 
 // CheckFailsFor returns the time since the failure of the cluster's check was confirmed, or 0 while it passes.

@@ -70,7 +70,7 @@ func TestWhichRoutedOwnerStays(t *testing.T) {
 			v := pair.View{Backed: c == 'b', OnLAN: c != '-', Contested: c == 'c', Leading: true}
 			r := Role{Routed: true, Fit: true, Owning: c != '-', Outdone: c == 'w'}
 			if i == 0 {
-				seen = absenceAt(now, v)
+				seen = absenceAt(now, v, r)
 			}
 			seen = seen.step(now, v, r)
 			got = decide(now, v, r, seen)
@@ -83,12 +83,21 @@ func TestWhichRoutedOwnerStays(t *testing.T) {
 
 func TestOneOfTwoClaimsLoses(t *testing.T) {
 	all := []Claim{{}, {Incumbent: true}, {Leading: true}, {Incumbent: true, Leading: true}}
+	for _, c := range all {
+		for _, reached := range []int{0, 1, 20} {
+			c.Counted, c.Reached = true, reached
+			all = append(all, c)
+		}
+	}
 	for _, lower := range all {
 		for _, higher := range all {
 			if lower.losesTo(higher, true) == higher.losesTo(lower, false) {
 				t.Errorf("of %+v and %+v, both lose or neither does", lower, higher)
 			}
 		}
+	}
+	if standIn := (Claim{Counted: true, Reached: 20}); !standIn.losesTo(Claim{Incumbent: true}, true) {
+		t.Error("a stand-in stays beside an incumbent that does not count, and so follows the older rule")
 	}
 	if leader := (Claim{Leading: true}); !leader.losesTo(Claim{}, true) {
 		t.Error("a leader stays by the claims, although it yields to its peer's replies")

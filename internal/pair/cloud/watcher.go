@@ -57,12 +57,12 @@ func (w *Watcher) step() (due <-chan time.Time) {
 		if v.Voter == "" || !Apart(v) {
 			continue
 		}
-		seen, known := before[id]
-		if !known {
-			seen = absenceAt(now, v)
-		}
 		role := w.Role(id)
 		role.Age = now - w.began
+		seen, known := before[id]
+		if !known {
+			seen = absenceAt(now, v, role)
+		}
 		seen = seen.step(now, v, role)
 		w.apart[id], due = seen, time.After(v.Promise/stepsPerTimeout)
 		switch decide(now, v, role, seen) {
@@ -72,6 +72,8 @@ func (w *Watcher) step() (due <-chan time.Time) {
 			if g.TakeOnLAN(now) {
 				w.logTake(id, role)
 			}
+		case resign:
+			g.YieldOnLAN()
 		case yield:
 			g.YieldOnLAN()
 			w.Log.Warn("this node stops standing in", "group", id, "reason", "the peer has taken the addresses",

@@ -16,6 +16,8 @@ type Hooks struct {
 	// Claiming means that this node's commands for MASTER have not ended, and Releasing the same of the commands with
 	// which it gives the group up. Idle means that its hooks know that it does not own, and that they have ended.
 	Claiming, Releasing, Idle bool
+	// Began and Ended belong to the owner's last command for MASTER.
+	Began, Ended time.Time
 }
 
 // Facts are what a node knows of one group.

@@ -45,7 +45,12 @@ const (
 	VRRP
 	// Overlap is no move either: the owner has heard another member claim its address.
 	Overlap
+	// KeepalivedBack is the fault of a node that has left its addresses to a keepalived on its machine. They did not move.
+	KeepalivedBack
 )
+
+// BackText is how a node reports the fault of KeepalivedBack.
+const BackText = "keepalived runs here again"
 
 // A Kind says whether the last owner gave the addresses up.
 type Kind string
@@ -61,33 +66,34 @@ var table = [...]struct {
 	wording, label string
 	kind           Kind
 }{
-	Other:         {"", "other", Planned},
-	First:         {"first owner", "first", Planned},
-	Election:      {"election", "election", Failure},
-	Relayed:       {"handed over by <word>, which led without owning", "election", Failure},
-	StandIn:       {"stand-in", "stand-in", Failure},
-	QuorumBack:    {"quorum is back", "quorum", Failure},
-	OwnsAgain:     {"owns again", "regained", Failure},
-	LeaseRegained: {"lease regained", "regained", Failure},
-	KeptServing:   {"<word> kept serving", "regained", Failure},
-	Fault:         {"fault of <word>", "fault", Planned},
-	AddressesDown: {"<word> has <word> of <word> addresses up", "fault", Planned},
-	CannotAdd:     {"<word> can add <word> of <word> addresses", "fault", Planned},
-	Witness:       {"<word> is a witness", "election", Failure},
-	NotReady:      {"<word> is waiting for the first result of", "election", Failure},
-	OwnedBefore:   {"<word> was the owner before the restart", "election", Failure},
-	ServiceDown:   {"service <text> is down on <word>", "service", Planned},
-	CheckFails:    {"check <word> fails on <word>", "service", Planned},
-	Priority:      {"<word> has priority <word>, higher", "priority", Planned},
-	Transfer:      {"requested with", "transfer", Planned},
-	Drill:         {"drill", "drill", Planned},
-	AnnounceTest:  {"announce test", "drill", Planned},
-	Drain:         {"<word> is drained", "drain", Planned},
-	Stop:          {"<word> is stopping", "stop", Planned},
-	Leave:         {"<word> leaves the cluster", "stop", Planned},
-	Outage:        {"outage: ", "other", Planned},
-	VRRP:          {"VRRP: ", "other", Planned},
-	Overlap:       {"two owners: ", "other", Planned},
+	Other:          {"", "other", Planned},
+	First:          {"first owner", "first", Planned},
+	Election:       {"election", "election", Failure},
+	Relayed:        {"handed over by <word>, which led without owning", "election", Failure},
+	StandIn:        {"stand-in", "stand-in", Failure},
+	QuorumBack:     {"quorum is back", "quorum", Failure},
+	OwnsAgain:      {"owns again", "regained", Failure},
+	LeaseRegained:  {"lease regained", "regained", Failure},
+	KeptServing:    {"<word> kept serving", "regained", Failure},
+	Fault:          {"fault of <word>", "fault", Planned},
+	AddressesDown:  {"<word> has <word> of <word> addresses up", "fault", Planned},
+	CannotAdd:      {"<word> can add <word> of <word> addresses", "fault", Planned},
+	Witness:        {"<word> is a witness", "election", Failure},
+	NotReady:       {"<word> is waiting for the first result of", "election", Failure},
+	OwnedBefore:    {"<word> was the owner before the restart", "election", Failure},
+	ServiceDown:    {"service <text> is down on <word>", "service", Planned},
+	CheckFails:     {"check <word> fails on <word>", "service", Planned},
+	Priority:       {"<word> has priority <word>, higher", "priority", Planned},
+	Transfer:       {"requested with", "transfer", Planned},
+	Drill:          {"drill", "drill", Planned},
+	AnnounceTest:   {"announce test", "drill", Planned},
+	Drain:          {"<word> is drained", "drain", Planned},
+	Stop:           {"<word> is stopping", "stop", Planned},
+	Leave:          {"<word> leaves the cluster", "stop", Planned},
+	Outage:         {"outage: ", "other", Planned},
+	VRRP:           {"VRRP: ", "other", Planned},
+	Overlap:        {"two owners: ", "other", Planned},
+	KeepalivedBack: {"fault of <word>: " + BackText, "fault", Planned},
 }
 
 var placeholder = regexp.MustCompile(`<word>|<text>`)

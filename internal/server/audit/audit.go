@@ -17,6 +17,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // maxKept bounds what is kept of a request and of a refusal, in bytes.
@@ -79,7 +80,7 @@ func Requests(log *slog.Logger, h http.Handler) http.Handler {
 		answer := &answerWatch{ResponseWriter: w, status: http.StatusOK}
 		h.ServeHTTP(answer, r)
 		if !a.hidden {
-			attrs = append(attrs, "request", withoutTokens(string(bytes.TrimSpace(body))))
+			attrs = append(attrs, "request", display.WithoutQueries(withoutTokens(string(bytes.TrimSpace(body)))))
 		}
 		Record(log, a.name, answer.err(), attrs...)
 	})

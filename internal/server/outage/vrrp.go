@@ -29,12 +29,14 @@ type mastership struct {
 	// replaced is the router that has left the instance to this node, or nil. gap is its longest possible silence.
 	replaced *api.VRRPMaster
 	gap      time.Duration
+	// inherited means that this node continues for a keepalived on its machine.
+	inherited bool
 }
 
 // mastershipOf reads a virtual router of the leader self. It reports false while a move is under way.
 func mastershipOf(v api.VirtualRouter, self string) (_ mastership, settled bool) {
 	if v.Up {
-		m := mastership{master: self, instance: v.Instance, priority: v.Priority}
+		m := mastership{master: self, instance: v.Instance, priority: v.Priority, inherited: v.Inherited}
 		if last := v.LastMaster; last != nil && last.Priority >= v.Priority {
 			m.replaced, m.gap = last, v.MasterDown
 		}
@@ -51,6 +53,9 @@ func mastershipOf(v api.VirtualRouter, self string) (_ mastership, settled bool)
 }
 
 func (m mastership) String() string {
+	if m.inherited {
+		return fmt.Sprintf("raftvip has replaced keepalived on %s; %s did not move", m.master, m.instance)
+	}
 	text := fmt.Sprintf("%s is the master of %s with priority %d", m.master, m.instance, m.priority)
 	if m.replaced != nil {
 		return fmt.Sprintf("%s has resigned or fallen silent; %s", m.replaced.Address, text)
@@ -63,25 +68,29 @@ func (m mastership) String() string {
 func vrrpMove(s *state.State, group, self string, routers []api.VirtualRouter) (state.Move, bool) {
 	var masters, clauses []string
 	var gap time.Duration
+	inherited := false
 	for _, v := range routers {
 		m, settled := mastershipOf(v, self)
 		if !settled {
 			return state.Move{}, false
 		}
-		gap = cmp.Or(m.gap, gap)
+		gap, inherited = cmp.Or(m.gap, gap), inherited || m.inherited
 		if !slices.Contains(masters, m.master) {
 			masters, clauses = append(masters, m.master), append(clauses, m.String())
 		}
 	}
 	from, to := lastMasters(s, group), display.Truncate(strings.Join(masters, ","), maxMasters)
 	_, wasMember := s.NodeByName(from)
-	withinCluster := to == self && (from == "" || wasMember)
+	withinCluster := to == self && (from == "" && !inherited || wasMember)
 	if to == "" || to == from || withinCluster {
 		return state.Move{}, false
 	}
 	last, _ := s.LastMove(group)
-	if wasMember { // the group may have moved within the cluster since
+	switch {
+	case wasMember: // the group may have moved within the cluster since
 		from = cmp.Or(last.To, last.From)
+	case inherited:
+		from = ""
 	}
 	return state.Move{Group: group, Term: last.Term, From: from, To: to, Loss: true, Gap: gap, Reason: cause.VRRP.Text() + strings.Join(clauses, "; ")}, true
 }

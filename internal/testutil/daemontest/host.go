@@ -165,6 +165,8 @@ func (inspector) KeepalivedAtNextBoot(context.Context, []netip.Addr) []keepalive
 
 func (inspector) KeepalivedDropIns() []string { return nil }
 
+func (inspector) UnitsOfProcesses(string) map[int]string { return nil }
+
 func (i inspector) HasDefaultRoute(bool) (bool, error) { return !i.NoDefaultRoute.Load(), nil }
 
 func (i inspector) NewConflictListener(_ *slog.Logger, sink func(vip.Claim)) server.ConflictListener {

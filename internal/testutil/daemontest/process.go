@@ -75,7 +75,7 @@ func (p *process) run(ctx context.Context) error {
 		Log: slog.New(slog.NewTextHandler(queue, nil)).With("on", p.Name), Machine: p, Network: p, Addresses: ownRoutes{p.w.Net.Endpoint(p.IP), p.OwnIP()},
 		Inspector: inspector{p}, Service: service{p}, Units: &p.Units, Sockets: &p.Units, Knocks: knocks{p.Machine}, Cards: cardHost{p},
 		Files:   &config.Options{HostName: p.Name, FS: syntax.Rooted(&p.files)},
-		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: p.frames(), Register: registerClient{p}, IsCard: p.isCard},
+		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: p.frames(), Register: registerClient{p}, IsCard: p.isCard, WatchArrivals: p.watchArrivals},
 		PauseClock: p.clock.now, OpenCloud: p.openCloud,
 	}
 	if p.w.Hosting != nil {

@@ -25,6 +25,7 @@ type Units struct {
 type unit struct {
 	installed, runs, tracked bool
 	frozen, busy, stopping   bool
+	failed                   bool
 	marker                   time.Time
 	cgroup                   uint64
 	ports                    []uint16
@@ -57,7 +58,24 @@ func (u *Units) change(name string, apply func(*unit)) {
 
 // Set installs a service, and starts or stops it.
 func (u *Units) Set(name string, runs bool) {
-	u.change(name, func(s *unit) { s.installed, s.runs, s.stopping = true, runs, false; s.mark() })
+	u.change(name, func(s *unit) { s.installed, s.runs, s.stopping, s.failed = true, runs, false, false; s.mark() })
+}
+
+// Fail installs a service whose start has failed.
+func (u *Units) Fail(name string) {
+	u.change(name, func(s *unit) { s.installed, s.runs, s.failed = true, false, true; s.mark() })
+}
+
+// ServiceOf implements service.Manager.
+func (u *Units) ServiceOf(cgroup uint64) string {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for name, s := range u.all {
+		if s.cgroup == cgroup {
+			return name
+		}
+	}
+	return ""
 }
 
 // BeginStop lets a service run on while its stop waits for the tracking unit. Set ends that.
@@ -157,6 +175,8 @@ func (u *Units) Show(ctx context.Context, name string) (tracker.Unit, error) {
 	switch {
 	case !s.installed:
 		return tracker.Unit{LoadState: "not-found"}, nil
+	case s.failed:
+		out.ActiveState, out.Result = "failed", "exit-code"
 	case s.stopping:
 		out.ActiveState, out.Job = "active", "stop"
 	case s.runs:

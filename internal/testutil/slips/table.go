@@ -18,12 +18,18 @@ const (
 type Layout struct {
 	Machines int
 	Unicast  bool
+	// Moves is true for a site that cannot migrate in place.
+	Moves bool
 }
 
 // Layouts are the columns of the table.
-var Layouts = []Layout{{2, false}, {2, true}, {3, false}, {3, true}}
+var Layouts = []Layout{{Machines: 2}, {Machines: 2, Unicast: true}, {Machines: 3}, {Machines: 3, Unicast: true}}
 
 func (l Layout) String() string {
+	if l.Moves {
+		l.Moves = false
+		return l.String() + " with a move"
+	}
 	if l.Unicast {
 		return fmt.Sprint(l.Machines, " by unicast")
 	}
@@ -49,10 +55,17 @@ const (
 var (
 	firstSteps  = []string{"stopping keepalived", "starting raftvip", "waiting until raftvip is ready"}
 	secondSteps = []string{"asking ", "has taken over", "stopping keepalived", "starting raftvip", "waiting until this node is a full member", "waiting until VRRP is off", "watching for"}
+	// A migration in place has these instead.
+	firstStepsInPlace  = []string{"starting raftvip", "without its scripts", "disabling keepalived", "waiting until raftvip is ready"}
+	secondStepsInPlace = []string{"asking ", "starting raftvip", "may serve what", "without its scripts", "disabling keepalived", "waiting until VRRP is off", "watching for"}
 )
 
 // All returns the rows.
-func All() []Slip {
+func All(layout Layout) []Slip {
+	first, second := firstStepsInPlace, secondStepsInPlace
+	if layout.Moves {
+		first, second = firstSteps, secondSteps
+	}
 	all := []Slip{
 		{Name: "no flag for a third machine", commands: func(o *operator) { o.run(Master, o.begin()) }},
 		{Name: "a flag for a further machine", commands: func(o *operator) { o.run(Master, o.begin()+keepVRRP) }},
@@ -112,10 +125,10 @@ func All() []Slip {
 			o.refused(Master, line, "paste the new line")
 		}},
 	}
-	for _, step := range firstSteps {
+	for _, step := range first {
 		all = append(all, Slip{Name: "the first command ends at " + step, commands: func(o *operator) { o.interrupt(Backup, begin, step) }})
 	}
-	for _, step := range secondSteps {
+	for _, step := range second {
 		all = append(all, Slip{Name: "the line ends at " + strings.TrimSpace(step), commands: func(o *operator) { o.interrupt(Master, o.begin(), step) }})
 	}
 	return all

@@ -1,0 +1,69 @@
+package hook
+
+import (
+	"context"
+
+	"github.com/raftvip/raftvip/internal/config"
+)
+
+// This file passes the duty to run hooks from a predecessor on this machine, and to a successor. A role that goes on
+// runs no hook.
+
+// An Inheritance says which notifications a predecessor has made. It has also run startup_script.
+type Inheritance struct {
+	// States has the last state of each subject. Backup also stands for Fault.
+	States map[Subject]State
+	// Unfinished are the positions of the commands that have ended with the predecessor, and must run again.
+	// A FIFO's script then gets the present states.
+	Unfinished map[config.Pos]bool
+}
+
+// covers reports whether the predecessor has reported a state.
+func (i Inheritance) covers(now Present) bool {
+	last, known := i.States[now.Subject]
+	return known && (now.State == last || now.State == Fault && last == Backup)
+}
+
+// done returns the commands of a covered state that need not run.
+func (i Inheritance) done(now Present) done {
+	d := done{}.in(now)
+	for _, c := range due(d, now) {
+		if !i.Unfinished[c.hook.Pos] {
+			d = d.after(now, c)
+		}
+	}
+	return d
+}
+
+// begin runs startup_script, or waits for the predecessor's end. It reports whether the hooks are this node's duty.
+func (h *Hooks) begin(ctx context.Context) bool {
+	if h.Inherit == nil {
+		h.once(ctx, h.File().Startup)
+		h.Started()
+		return true
+	}
+	h.Started()
+	var err error
+	h.inheritance, err = h.Inherit(ctx)
+	h.relieved.Store(err != nil)
+	return err == nil
+}
+
+// takeInherited reports whether now is a subject's first state, and the predecessor has reported it.
+func (h *Hooks) takeInherited(now Present) bool {
+	if now.State == Unknown {
+		return false
+	}
+	covered := h.inheritance.covers(now)
+	delete(h.inheritance.States, now.Subject)
+	if covered {
+		h.followers[now.Subject].inherited.Store(new(h.inheritance.done(now)))
+	}
+	return covered
+}
+
+// Bequeath ends all notifications, including those of a stop, because a successor on this machine makes them.
+func (h *Hooks) Bequeath() {
+	h.relieved.Store(true)
+	h.Wake()
+}
