@@ -28,7 +28,7 @@ func TestAnsibleChangesARunningClusterSafely(t *testing.T) {
 	c.run(best, "raftvip check-config")
 
 	c.judgeP1()
-	changes := `-e '{raftvip_vips: [192.0.2.10/24, 192.0.2.20/24], raftvip_raft: {dscp: 0, metrics_listen: "127.0.0.1:7356"}}' -e raftvip_package_file=` + quickDeb(t, "1.1")
+	changes := `-e '{raftvip_vips: [192.0.2.10/24, 192.0.2.20/24], raftvip_raft: {dscp: 0, hook_overlap: on, knock: off, metrics_listen: "127.0.0.1:7356"}}' -e raftvip_package_file=` + quickDeb(t, "1.1")
 	out := get[string](t)(c.play(changes))
 	for _, task := range []string{"Wait until the cluster can spare a voter", "Take the step"} {
 		if n := strings.Count(out, task); n != 2*len(c.machines) {

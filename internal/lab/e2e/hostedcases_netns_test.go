@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/machine"
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -45,7 +46,24 @@ func TestHostedRecipeOfANewPair(t *testing.T) {
 	s := newHostedSite(t, hostedIPv4, netlab.Options{})
 	g := s.guide("docs/recipes/hosted.md").from(newHostedPair)
 	g.on["both"] = s.machines
-	g.rest()
+	g.next()
+	g.next()
+	s.awaitServer(s.lb1)
+	s.wantNoWarningOfDoctor()
+	s.provider.slowDown(robotLimits(20 * time.Second))
+	time.Sleep(service.NewFor)
+	if gap := s.gapDuring(func() { s.run(s.lb1, "systemctl restart haproxy; sleep 5") }); gap > time.Second {
+		t.Errorf("a restart of HAProxy has cost %v", gap)
+	}
+	if _, asked := s.provider.load(); asked > 0 {
+		t.Errorf("a restart of HAProxy has caused %d requests for a move", asked)
+	}
+	if gap := s.gapDuring(func() { g.rest(); must(t, s.lb1.Shutdown(s.ctx)); time.Sleep(time.Second) }); gap > time.Second {
+		t.Errorf("a drain and a shutdown have cost %v", gap)
+	}
+	s.provider.slowDown(robotLimits(time.Second))
+	s.boot(0)
+	s.awaitHealthyPair()
 	s.awaitServer(s.lb2)
 
 	// The priorities are equal, and the standby's hook retries.
@@ -53,7 +71,7 @@ func TestHostedRecipeOfANewPair(t *testing.T) {
 	s.prints(s.lb1, "raftvip status", "exited with status 75")
 	repair()
 	s.awaitHealthyPair()
-	s.says(s.lb1, "raftvip status", "healthy: lb2 owns")
+	s.says(s.lb1, "raftvip status", "healthy: lb2 is the master of web")
 	s.awaitServer(s.lb2)
 
 	s.provider.fails.Store(true)
@@ -72,6 +90,37 @@ func TestHostedRecipeOfANewPair(t *testing.T) {
 		t.Errorf("the replacement has cost %v", gap)
 	}
 	s.survivesPowerLoss(s.lb1, s.lb2)
+}
+
+func (s *hostedSite) wantNoWarningOfDoctor() {
+	s.t.Helper()
+	s.awaitHealthyPair()
+	s.says(s.lb1, "raftvip doctor", "0 failures, 0 warnings")
+}
+
+func TestHostedRecipeOfASingleWriter(t *testing.T) {
+	s := newHostedSite(t, hostedIPv4, netlab.Options{})
+	for _, m := range s.machines {
+		must(t, m.WriteFile(hookPath, recipeHook(t), 0o755))
+		s.run(m, "printf 'vrrp_instance default {\nnotify_master "+hookPath+" root\n}\n' >>"+ownFile)
+	}
+	s.run(s.lb2, joinCommand.FindString(s.run(s.lb1, fmt.Sprintf("raftvip init --vip %v/32@eth0 --service haproxy --now", s.failover)))+" --now")
+	s.awaitServer(s.lb1)
+	s.wantNoWarningOfDoctor()
+
+	s.provider.slowDown(robotLimits(20 * time.Second))
+	t.Logf("the wrong delivery has cost %v", s.gapDuring(func() {
+		time.Sleep(2 * time.Second)
+		must(t, s.provider.deliver(s.lb2.Name))
+		for _, m := range s.machines {
+			s.prints(m, "raftvip status", "outage: lb1 has 203.0.113.10, but clients may reach the wrong machine")
+		}
+		s.awaitServer(s.lb1)
+	}))
+	s.awaitHealthyPair()
+	if _, asked := s.provider.load(); asked != 1 {
+		t.Errorf("the repair has needed %d requests, want 1", asked)
+	}
 }
 
 func TestHostedCaseOfADetectedCloud(t *testing.T) {
@@ -138,7 +187,7 @@ func TestHostedCaseOfHooksThatKillEachOther(t *testing.T) {
 	s.startKeepalivedWith("eth0", s.servers, s.addressOn("eth0")+masterHook+"notify_backup \"/usr/bin/pkill -x move\"\n")
 	s.migrateToRouted()
 	for _, m := range s.machines {
-		must(t, m.WriteFile(hookPath, "#!/bin/sh\n. /etc/failover.env\nwhile sleep 1; do curl -fs --data server=$SERVER $API; done\n", 0o755))
+		must(t, m.WriteFile(hookPath, "#!/bin/sh\n. /etc/failover.env\nwhile sleep 1; do curl -fs --netrc-file /etc/failover.netrc --data active_server_ip=$SERVER $API; done\n", 0o755))
 	}
 	s.run(s.lb1, "raftvip drain lb1")
 	s.awaitServer(s.lb2)

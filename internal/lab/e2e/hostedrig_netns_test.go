@@ -7,12 +7,11 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"net/netip"
 	"os"
-	"strings"
+	"path/filepath"
+	"regexp"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -46,6 +45,8 @@ type hostedSite struct {
 	lb1, lb2       *netlab.Machine
 	client, router *netlab.Host
 	provider       *hostingProvider
+	// hook is the text of the master hook.
+	hook string
 	// alsoAtBoot, if not nil, completes a server's network.
 	alsoAtBoot func(server int)
 }
@@ -56,7 +57,7 @@ func newHostedSite(t *testing.T, n hostedNetwork, o netlab.Options) *hostedSite 
 	t.Parallel()
 	o.Nodes, o.Clients = 2, 2
 	f := bootFleet(t, o)
-	s := &hostedSite{fleet: f, hostedNetwork: n, lb1: f.machines[0], lb2: f.machines[1], client: f.lab.Client(0), router: f.lab.Client(1)}
+	s := &hostedSite{fleet: f, hostedNetwork: n, lb1: f.machines[0], lb2: f.machines[1], client: f.lab.Client(0), router: f.lab.Client(1), hook: hidingHook}
 	exec1(t, s.router, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1", "net.ipv4.conf.all.send_redirects=0",
 		"net.ipv4.conf.eth0.send_redirects=0")
 	s.onRouter("nft add table inet site; nft add chain inet site forward '{ type filter hook forward priority 0; }'")
@@ -73,8 +74,7 @@ func newHostedSite(t *testing.T, n hostedNetwork, o netlab.Options) *hostedSite 
 		s.onRouter(fmt.Sprintf("ip address add %v/%d dev eth0 nodad 2>/dev/null", n.gateways[i], n.bits))
 		s.connect(i)
 		f.run(m, fmt.Sprintf("printf '127.0.0.1 localhost\\n%v lb1\\n%v lb2\\n' >/etc/hosts", n.servers[0], n.servers[1]))
-		api := "http://" + netip.AddrPortFrom(n.gateways[i], providerPort).String()
-		must(t, m.WriteFile("/etc/failover.env", fmt.Sprintf("API=%s\nSERVER=%s\n", api, m.Name), 0o644))
+		s.provider.giveAccount(i)
 	}
 	f.install()
 	f.startNamingHAProxy()
@@ -166,83 +166,26 @@ func (s *hostedSite) startTunnel(server int) (stop func()) {
 	return stop
 }
 
-const providerPort = 8080
-
-// A hostingProvider routes the failover address to the server of the last request. GET returns that server's name.
-type hostingProvider struct {
-	site *hostedSite
-	// takes is the duration of a move.
-	takes atomic.Int64
-	fails atomic.Bool
-
-	mu     sync.Mutex
-	active string
-	moves  []string
-}
-
-func (s *hostedSite) startProvider() {
-	s.provider = &hostingProvider{site: s}
-	s.provider.takes.Store(int64(time.Second))
-	var listener net.Listener
-	must(s.t, s.router.Do(func() (err error) {
-		listener, err = net.Listen("tcp", fmt.Sprint(":", providerPort))
-		return err
-	}))
-	server := &http.Server{Handler: s.provider, ReadHeaderTimeout: time.Minute}
-	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.Serve(listener) }) // until Close
-	s.t.Cleanup(func() {
-		must(s.t, server.Close())
-		serving.Wait()
-	})
-}
-
-func (p *hostingProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if p.fails.Load() {
-		http.Error(w, "maintenance", http.StatusServiceUnavailable)
-		return
-	}
-	if r.Method == http.MethodPost {
-		name := r.FormValue("server")
-		time.Sleep(time.Duration(p.takes.Load())) // a request that has arrived takes effect, whatever becomes of its sender
-		if err := p.deliver(name); err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
-			return
-		}
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	fmt.Fprint(w, p.active)
-}
-
-func (p *hostingProvider) deliver(name string) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.active, p.moves = name, append(p.moves, name)
-	s := p.site
-	to := s.servers[map[string]int{s.lb1.Name: 0, s.lb2.Name: 1}[name]]
-	_, err := s.router.Exec(s.ctx, "ip", "route", "replace", s.failover.String(), "via", to.String())
-	return err
-}
-
-// takeMoves returns the servers of the requests since the last call.
-func (p *hostingProvider) takeMoves() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	defer func() { p.moves = nil }()
-	return strings.Join(p.moves, " ")
-}
-
 // hidingHook is what tutorials have. It hides a failure, and retries unless /run/once exists.
 const hidingHook = `#!/bin/sh
 . /etc/failover.env
 for try in $(seq 10); do
-    curl -fsg --connect-timeout 1 --max-time 30 --data "server=$SERVER" "$API" && break
+    curl -fsg --netrc-file /etc/failover.netrc --connect-timeout 1 --max-time 30 --data "active_server_ip=$SERVER" "$API" && break
     [ -e /run/once ] && break
     sleep 2
 done
 exit 0
 `
+
+// recipeHook returns the hook of the recipe.
+func recipeHook(t *testing.T) string {
+	page := get[[]byte](t)(os.ReadFile(filepath.Join(repository, "docs/recipes/hosted.md")))
+	hook := regexp.MustCompile(`(?s)\n(#!/bin/sh\n.*?\n)END\n`).FindSubmatch(page)
+	if hook == nil {
+		t.Fatal("the recipe has no hook")
+	}
+	return string(hook[1])
+}
 
 const (
 	hookPath   = "/usr/local/bin/move"
@@ -252,7 +195,7 @@ const (
 // startKeepalivedWith starts a unicast pair in which lb1 is preferred. lines complete the instance.
 func (s *hostedSite) startKeepalivedWith(link string, ends [2]netip.Addr, lines string) {
 	for i, m := range s.machines {
-		must(s.t, m.WriteFile(hookPath, hidingHook, 0o755))
+		must(s.t, m.WriteFile(hookPath, s.hook, 0o755))
 		must(s.t, m.WriteFile(keepalivedFile, fmt.Sprintf(`global_defs {
 script_user root
 }

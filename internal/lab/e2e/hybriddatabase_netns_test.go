@@ -240,7 +240,6 @@ func TestHybridGuideMasterHookKeepsTheStartupDelay(t *testing.T) {
 			f.eventually("a write", client.request)
 			if migrates {
 				f.run(lb1, f.migrateFirst(lb2))
-				f.run(lb2, redisCLI+" replicaof 192.0.2.11 6379") // the migration has promoted it
 			}
 			f.prints(lb2, redisCLI+" info replication", "master_link_status:up")
 			f.prints(lb2, redisCLI+" info keyspace", "keys=")

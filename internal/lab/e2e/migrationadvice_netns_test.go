@@ -96,11 +96,11 @@ fi
 			f.startKeepalived(documentedVIP)
 			f.followOrderingHints(f.migrateBoth(flags), "web.service")
 			f.runAll("systemctl show --property After raftvip | grep -w time-sync.target")
-			for _, m := range []*netlab.Machine{lb2, lb1} {
+			for _, m := range []*netlab.Machine{lb1, lb2} {
 				f.waitOwner(documentedVIP, m)
 				f.eventually("the client to connect", f.connectToWeb)
 				f.unnoticed("the restart of "+m.Name, documentedVIP, func() {
-					f.says(m, "rm /run/released && systemctl restart raftvip && touch /run/released && cat /run/released", "STOP with web inactive")
+					f.says(m, "rm -f /run/released && systemctl restart raftvip && touch /run/released && cat /run/released", "STOP with web inactive")
 					f.awaitHealthyPair()
 				})
 			}

@@ -47,7 +47,7 @@ func TestMigrationCaseOfAHookThatStopsPostgreSQL(t *testing.T) {
 			}
 			f.eventually("a write under keepalived", func() error { return write(documentedVIP.String()) })
 			f.followOrderingHints(f.migrateBoth(flags), "postgresql.service")
-			for _, pair := range [][2]*netlab.Machine{{lb2, lb1}, {lb1, lb2}} {
+			for _, pair := range [][2]*netlab.Machine{{lb1, lb2}, {lb2, lb1}} {
 				old, next := pair[0], pair[1]
 				f.waitOwner(documentedVIP, old)
 				f.eventually("a write on "+old.Name, func() error { return write(documentedVIP.String()) })

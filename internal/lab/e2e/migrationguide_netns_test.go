@@ -94,12 +94,8 @@ func TestMigrationGuide(t *testing.T) {
 		must(t, m.WriteFile("/root/hook", "#!/bin/sh\necho $3 $(ip -o address | grep -c "+documentedVIP.String()+"/) >>/root/states\n", 0o755))
 		must(t, m.WriteFile(keepalivedFile, in.Conf()+"include lvs*.conf\n", 0o644))
 	}
-	// lb2 has a virtual server. keepalived must not see it, because the kernel may lack IPVS.
-	// With nothing to run, keepalived does not report readiness.
-	must(t, lb2.WriteFile("/etc/keepalived/lvs.conf", "virtual_server 192.0.2.10 3306 {\n}\n", 0o644))
-	must(t, lb2.WriteFile("/etc/systemd/system/keepalived.service.d/no-ipvs.conf", "[Service]\nType=exec\nBindReadOnlyPaths=/root/empty:/etc/keepalived/lvs.conf\n", 0o644))
 	const listFiles = "find /etc/keepalived /etc/raftvip /etc/default /etc/systemd/system -type f | sort | xargs md5sum"
-	f.runAll("touch /root/empty && systemctl daemon-reload && systemctl enable --now keepalived && " + listFiles + " >/root/files")
+	f.runAll("touch /root/empty && systemctl enable --now keepalived && " + listFiles + " >/root/files")
 	f.waitOwner(documentedVIP, lb1)
 	f.becameMaster("the start of keepalived", 1, 0)
 	g := f.guide("docs/migration.md")
@@ -119,7 +115,7 @@ func TestMigrationGuide(t *testing.T) {
 		f.prints(lb2, "raftvip status", "run: raftvip migrate")
 		f.prints(lb2, "raftvip status --verbose", "here      VRRP backup")
 		token, _, _ := strings.Cut(g.token, "+")
-		f.prints(lb1, "echo "+token+"+00000000 | raftvip migrate lb2 --token-file -", "the files here and on lb2 differ")
+		f.prints(lb1, "echo "+token+"+00000000+: | raftvip migrate lb2 --token-file -", "the files here and on lb2 differ")
 		g.next()
 		f.waitOwner(documentedVIP, lb1)
 		f.prints(lb2, "raftvip status", "healthy")
@@ -127,30 +123,53 @@ func TestMigrationGuide(t *testing.T) {
 		f.runAll("md5sum --check /root/files && raftvip config diff && ! raftvip status --json | grep hybrid")
 		f.run(lb1, "! systemctl is-enabled keepalived && ! systemctl start keepalived && ! systemctl is-active keepalived")
 	})
-	f.becameMaster("the migration", 1, 1)
+	f.becameMaster("the migration", 0, 0)
 	f.unnoticed("changes on the standby", documentedVIP, func() {
-		f.run(lb2, "systemctl is-enabled keepalived && pgrep -a keepalived | grep -e --check && systemctl stop keepalived")
-		for _, command := range []string{"check-config", "status", "doctor"} {
-			f.prints(lb2, "raftvip "+command+" 2>/dev/null | head -1", "nothing balances or checks the virtual_server")
-		}
-		f.run(lb2, "systemctl start keepalived && sed -i s/192.0.2.10/192.0.2.100/ "+keepalivedFile+" && systemctl reload raftvip")
+		f.run(lb2, "sed -i s/192.0.2.10/192.0.2.100/ "+keepalivedFile+" && systemctl reload raftvip")
 		f.prints(lb2, "raftvip status", "pending: the cluster keeps 192.0.2.10,")
 		f.run(lb1, "raftvip reload")
 		f.run(lb2, "sed -i s/192.0.2.100/192.0.2.10/ "+keepalivedFile+" && raftvip reload")
 	})
+	const isAsBefore = listFiles + " | diff - /root/files && systemctl is-enabled keepalived && ! systemctl is-enabled raftvip && pgrep -a keepalived | grep -ve --check"
 	f.unnoticed("the way back", documentedVIP, func() {
 		g.next()
 		f.waitOwner(documentedVIP, lb1)
-		f.runAll(listFiles + " | diff - /root/files && systemctl is-enabled keepalived && ! systemctl is-enabled raftvip && pgrep -a keepalived | grep -ve --check")
+		f.runAll(isAsBefore)
 	})
-	f.becameMaster("the way back", 1, 1)
+	f.becameMaster("the way back", 0, 0)
 	f.prints(lb1, "raftvip status", "keepalived runs on this machine")
 
+	// A virtual server needs a move. keepalived must not see it, because the kernel may lack IPVS.
+	// With nothing to run, keepalived does not report readiness.
+	for _, m := range f.machines {
+		must(t, m.WriteFile("/etc/keepalived/lvs.conf", "virtual_server 192.0.2.10 3306 {\n}\n", 0o644))
+		must(t, m.WriteFile("/etc/systemd/system/keepalived.service.d/no-ipvs.conf", "[Service]\nType=exec\nBindReadOnlyPaths=/root/empty:/etc/keepalived/lvs.conf\n", 0o644))
+	}
+	f.runAll("systemctl daemon-reload && " + listFiles + " >/root/files")
+	f.unnoticed("the migration with a virtual server", documentedVIP, func() {
+		f.prints(lb2, "raftvip migrate --force", "add --allow-move")
+		f.runAll(isAsBefore)
+		f.run(lb1, nextLine(f.run(lb2, "raftvip migrate --allow-move")))
+		f.waitOwner(documentedVIP, lb1)
+		f.run(lb2, "systemctl is-enabled keepalived && pgrep -a keepalived | grep -e --check && systemctl stop keepalived")
+		for _, command := range []string{"check-config", "status", "doctor"} {
+			f.prints(lb2, "raftvip "+command+" 2>/dev/null | head -1", "nothing balances or checks the virtual_server")
+		}
+		f.run(lb2, "systemctl start keepalived")
+	})
+	f.becameMaster("the migration with a virtual server", 1, 1)
+	f.unnoticed("the way back with a virtual server", documentedVIP, func() {
+		f.run(lb2, "raftvip migrate --undo")
+		f.run(lb1, "raftvip migrate --undo")
+		f.waitOwner(documentedVIP, lb1)
+		f.runAll(isAsBefore)
+	})
+	f.becameMaster("the way back with a virtual server", 1, 1)
+
 	// Again with nopreempt, and back in the other order. The last step is a VRRP failover.
-	f.runAll("rm -f /etc/keepalived/lvs.conf /etc/systemd/system/keepalived.service.d/* && systemctl daemon-reload && " +
-		"sed -i '/^vrrp_instance/a nopreempt' " + keepalivedFile + " && systemctl reload keepalived")
+	f.runAll("sed -i '/^vrrp_instance/a nopreempt' " + keepalivedFile + " && systemctl reload keepalived")
 	f.unnoticed("the migration with nopreempt", documentedVIP, func() {
-		f.run(lb1, joinCommand.FindString(f.run(lb2, "raftvip migrate")))
+		f.run(lb1, nextLine(f.run(lb2, "raftvip migrate --allow-move")))
 		f.waitOwner(documentedVIP, lb2)
 		f.run(lb1, "raftvip migrate --undo")
 	})
@@ -159,7 +178,8 @@ func TestMigrationGuide(t *testing.T) {
 	f.waitOwner(documentedVIP, lb1)
 
 	// And with use_vmac, whose interface is made anew when VRRP is turned on or off.
-	f.runAll("sed -i '/^vrrp_instance/a use_vmac' " + keepalivedFile + " && systemctl stop keepalived")
+	f.runAll("systemctl stop keepalived && rm /etc/keepalived/lvs.conf /etc/systemd/system/keepalived.service.d/* && systemctl daemon-reload && " +
+		"sed -i '/^vrrp_instance/a use_vmac' " + keepalivedFile)
 	for _, m := range f.machines {
 		f.run(m, "rm -f /root/states && systemctl start keepalived")
 		f.prints(lb1, "ip address", documentedVIP.String()+"/")
@@ -168,7 +188,7 @@ func TestMigrationGuide(t *testing.T) {
 	f.prints(lb2, "ip -o link show up", "vrrp.51")
 	time.Sleep(time.Second) // keepalived's new interface may have turned the switch to lb2
 	f.costsAtMost(virtualMACGap, "the migration with use_vmac", documentedVIP, func() {
-		f.run(lb1, joinCommand.FindString(f.run(lb2, "raftvip migrate")))
+		f.run(lb1, nextLine(f.run(lb2, "raftvip migrate --allow-move")))
 		f.prints(lb2, "ip address", documentedVIP.String()+"/")
 	})
 	f.costsAtMost(virtualMACGap, "the way back with use_vmac", documentedVIP, func() { f.run(lb1, "raftvip migrate --undo") })

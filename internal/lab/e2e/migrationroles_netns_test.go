@@ -45,6 +45,10 @@ func (f *fleet) says(m *netlab.Machine, line, text string) string {
 	return out
 }
 
+// needsAMove is a line of an instance that rules out a migration in place, and changes nothing for clients.
+const needsAMove = "virtual_routes {\n198.18.7.0/24 dev eth0 protocol static no_track\n}"
+
+// TestMigrationCaseInPlaceOfRoles has the same site without a move.
 func TestMigrationCaseOfADatabasePair(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	const pause = 10 * time.Second
@@ -55,6 +59,7 @@ func TestMigrationCaseOfADatabasePair(t *testing.T) {
 			if withReader {
 				file, first = file+roleInstance("replica", readersVIP), first+" --force"
 			}
+			file = strings.Replace(file, "interface eth0\n", "interface eth0\n"+needsAMove+"\n", 1)
 			roles := func(primary, replica *netlab.Machine) {
 				f.run(replica, "rm -f /run/primary && touch /run/replica")
 				f.run(primary, "rm -f /run/replica && touch /run/primary")

@@ -79,15 +79,26 @@ func TestMigrationCaseOfADropIn(t *testing.T) {
 
 func TestMigrationCaseOfAHookThatStopsTheService(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
-	f, lb1, lb2 := newPairFleet(t)
-	f.keepalivedPair(documentedVIP, "", tracksAlive, `notify_stop "/bin/rm /run/service" root`)
-	f.runAll(`touch /run/service && printf 'vrrp_script alive {\nscript "/usr/bin/test -e /run/service"\nuser root\n}\n' >>` + keepalivedFile)
-	f.startKeepalived(documentedVIP)
-	f.says(lb2, "raftvip migrate --dry-run", "notify_stop will run")
-	f.says(lb2, "raftvip migrate", "start that service now")
-	f.run(lb2, "touch /run/service")
-	f.prints(lb2, "raftvip status", "lb2 would take over")
-	f.says(lb1, joinCommand.FindString(f.run(lb2, "raftvip migrate")), "start that service now")
+	site := func(t *testing.T, line string) (f *fleet, lb1, lb2 *netlab.Machine) {
+		f, lb1, lb2 = newPairFleet(t)
+		f.keepalivedPair(documentedVIP, "", tracksAlive, `notify_stop "/bin/rm /run/service" root`, line)
+		f.runAll(`touch /run/service && printf 'vrrp_script alive {\nscript "/usr/bin/test -e /run/service"\nuser root\n}\n' >>` + keepalivedFile)
+		f.startKeepalived(documentedVIP)
+		return f, lb1, lb2
+	}
+	t.Run("in place", func(t *testing.T) {
+		f, lb1, lb2 := site(t, "")
+		f.says(lb1, f.migrateFirst(lb2), "The migration is complete")
+		f.runAll("test -e /run/service")
+	})
+	t.Run("with a move", func(t *testing.T) {
+		f, lb1, lb2 := site(t, needsAMove)
+		f.says(lb2, "raftvip migrate --dry-run", "notify_stop will run")
+		f.says(lb2, "raftvip migrate", "start that service now")
+		f.run(lb2, "touch /run/service")
+		f.prints(lb2, "raftvip status", "lb2 would take over")
+		f.says(lb1, joinCommand.FindString(f.run(lb2, "raftvip migrate")), "start that service now")
+	})
 }
 
 func TestMigrationCaseOfASilentGatewayAndAnotherName(t *testing.T) {

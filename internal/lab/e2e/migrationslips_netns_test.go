@@ -103,7 +103,7 @@ func TestMigrationSlips(t *testing.T) {
 	for _, layout := range slips.Layouts {
 		t.Run(layout.String(), func(t *testing.T) {
 			site := newSlipSite(t, layout, false)
-			for _, slip := range slips.All() {
+			for _, slip := range slips.All(layout) {
 				t.Run(slip.Name, func(t *testing.T) {
 					cell := *site.fleet
 					cell.t, cell.ctx = t, bounded(t, 5*time.Minute)

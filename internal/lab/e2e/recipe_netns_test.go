@@ -56,8 +56,6 @@ type recipe struct {
 	servesLate bool
 	// pastesHints means that the judge pastes the hints after each step. That can repair a fault before the next step does.
 	pastesHints bool
-	// migrateFlags are added to "raftvip migrate" on both machines.
-	migrateFlags string
 	// short is a pattern of the events that CI runs.
 	short string
 }

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"regexp"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
@@ -53,10 +52,9 @@ func recipeEvents() []recipeEvent {
 			{name: "the power returns", do: func(s *site) { s.powerOn(s.first) }, outage: plannedOutage},
 		}},
 		{"upgrade", []manager{byPrevious}, []eventStep{{name: "rolling upgrade", do: (*site).upgradeBoth, outage: plannedOutage}}},
-		// VRRP does not drain.
 		{"migrate", []manager{byKeepalived}, []eventStep{
-			{name: "migrate", do: (*site).migrate, outage: failureOutage, cuts: true},
-			{name: "migrate --undo", do: (*site).undoMigration, outage: failureOutage, cuts: true},
+			{name: "migrate", do: (*site).migrate, outage: plannedOutage},
+			{name: "migrate --undo", do: (*site).undoMigration, outage: plannedOutage},
 		}},
 	}
 }
@@ -121,8 +119,7 @@ func (s *site) upgradeBoth() {
 }
 
 func (s *site) migrate() {
-	printed := s.run(s.second, "raftvip migrate "+s.recipe.migrateFlags)
-	s.run(s.first, regexp.MustCompile(joinCommand.String()+".*").FindString(printed)+" "+s.recipe.migrateFlags)
+	s.run(s.first, nextLine(s.run(s.second, "raftvip migrate")))
 	s.manager = byRaftvip
 }
 

@@ -34,6 +34,10 @@ func ipvsRecipe() recipe {
 				switch e.name {
 				case "reboot": // a real server goes too
 					e.steps[0].cuts = true
+				case "migrate": // keepalived restarts for its virtual_server, and VRRP does not drain
+					for i := range e.steps {
+						e.steps[i].outage, e.steps[i].cuts = failureOutage, true
+					}
 				case "crash", "power": // the checks need a second or two to follow
 					e.steps[1].outage = failureOutage
 				}

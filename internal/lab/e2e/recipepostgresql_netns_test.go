@@ -25,9 +25,8 @@ const patronictl = "patronictl -c /etc/patroni/config.yml "
 func TestRecipePostgreSQL(t *testing.T) {
 	runRecipe(t, recipe{
 		page: "docs/recipes/postgresql.md", service: "patroni", servesLate: true, lab: netlab.Options{Nodes: 3}, short: "transfer",
-		migrateFlags: "--force", // each machine serves an address
-		client:       func(s *site) appClient { return &postgresClient{host: s.lab.Client(0)} },
-		events:       patroniEvents,
+		client: func(s *site) appClient { return &postgresClient{host: s.lab.Client(0)} },
+		events: patroniEvents,
 		keepalived: func(s *site, machine int) string {
 			_, withoutRaft, _ := strings.Cut(fileOfThePage(s, machine), "}\n")
 			return withoutRaft
@@ -76,10 +75,6 @@ func patroniEvents(events []recipeEvent) []recipeEvent {
 				s.run(m, "sed -i s/#selects_owner/selects_owner/ "+ownFile+" && raftvip reload")
 			}
 		}}},
-		"migrate": {
-			{name: "migrate", do: (*site).migrate, outage: daemonChange},
-			{name: "migrate --undo", do: (*site).undoMigration, outage: daemonChange},
-		},
 	}
 	for i, e := range events {
 		if own, ok := steps[e.name]; ok {

@@ -24,7 +24,7 @@ depth=${1:-} model=lease started=0 told=0 failed=0
 # check WANT NAME [-DMACRO...] checks one configuration. WANT is what is expected:
 # holds, overlap (two nodes answer), rebound (a freed voter is bound by an ordinary
 # append), unsafe (a pair has two owners, two leaders of a term, loses a commit, or
-# leaves the provider at the standby) or reached (something that must be possible is).
+# leaves the provider at the standby, or keeps the node that clients reached less) or reached (something that must be possible is).
 check() {
 	want=$1 name=$2
 	shift 2
@@ -47,7 +47,7 @@ check() {
 		got=reached
 	elif grep 'assertion violated' pan.log | grep -q freed; then
 		got=rebound
-	elif [ $model = pair ] || [ $model = routed ]; then
+	elif [ $model = pair ] || [ $model = routed ] || [ $model = heal ]; then
 		got=unsafe
 	else
 		got=overlap
@@ -151,6 +151,12 @@ model=routed
 run holds 'routed: all rules'
 run reached '  settles on the standby' -DREACH
 for rule in NO_YIELD NO_REPETITION NO_WAIT_FOR_HOOKS NO_DOUBT_OF_A_CLAIM NO_DOUBT_ON_DISK; do
+	run unsafe $rule -D$rule
+done
+model=heal
+run holds 'heal: all rules'
+run reached '  the stand-in stays' -DREACH
+for rule in NO_COUNT NO_COUNT_OF_BOTH NO_RISING_COUNT NO_INSISTING; do
 	run unsafe $rule -D$rule
 done
 model=lease

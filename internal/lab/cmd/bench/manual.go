@@ -53,6 +53,7 @@ func (b *bench) manualSteps() (out []step, err error) {
 	out = append(out, withTrials(b.n/3).pacemakerSteps()...)
 	out = append(out, b.cloudSteps()...)
 	out = append(out, b.routedSteps()...)
+	out = append(out, b.migrationSteps()...)
 
 	for _, tiebreak := range []string{"lan", ""} {
 		for _, p := range b.builds(0) {

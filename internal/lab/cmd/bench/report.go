@@ -33,6 +33,7 @@ type report struct {
 	Tables      tablesResults     `json:"tables,omitempty"`
 	Cloud       cloudResults      `json:"cloud,omitempty"`
 	Routed      routedGaps        `json:"routed,omitzero"`
+	Migration   migrationResults  `json:"migration,omitempty"`
 
 	Gaps      []gap            `json:"gaps,omitempty"`
 	Elections []election       `json:"elections,omitempty"`

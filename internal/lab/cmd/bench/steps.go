@@ -140,6 +140,9 @@ func (b *bench) steps() ([]step, error) {
 	if b.has(routedSection) {
 		add(b.routedSteps()...)
 	}
+	if b.has(migrationSection) {
+		add(b.migrationSteps()...)
+	}
 	if b.has("elections") {
 		add(b.moreElections(b.elections, sofar))
 	}

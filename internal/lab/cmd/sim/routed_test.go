@@ -81,8 +81,13 @@ func (w *world) judgeRivals(s separation) {
 // routedRound ends with the provider at the owners.
 func (w *world) routedRound() {
 	w.checkWaiters()
+	for i, vip := range vips {
+		w.Hosting.AddClients(fmt.Sprint("V", i+1), vip)
+	}
 	var s separation
-	switch draw, n := w.r.IntN(10), w.nodes[w.r.IntN(2)]; {
+	switch draw, n := w.r.IntN(12), w.nodes[w.r.IntN(2)]; {
+	case draw >= 10:
+		s = w.routedHeal(n)
 	case draw < 4:
 		s = w.routedFault(n)
 	case draw < 5:
@@ -107,6 +112,38 @@ func (w *world) routedFault(n *node) (s separation) {
 	w.write()
 	time.Sleep(w.upTo(10 * time.Second))
 	heal()
+	return s
+}
+
+// routedHeal checks that the node that has served the clients for longer stays after a split.
+func (w *world) routedHeal(n *node) (s separation) {
+	const tick, uncertain = 100 * time.Millisecond, 2500 * time.Millisecond // each node counts whole seconds
+	splits := slices.DeleteFunc(slices.Concat(faults, routedFaults), func(f fault) bool {
+		return f.name != "partition" && f.name != "cut off from the provider"
+	})
+	heal, vip := w.beginRouted(n, splits, &s), vips[w.r.IntN(len(vips))]
+	served := make(map[*daemontest.Machine]time.Duration)
+	pass := func(d time.Duration) {
+		time.Sleep(d)
+		for _, n := range w.nodes {
+			if w.Serves(n.Machine, vip) {
+				served[n.Machine] += d
+			}
+		}
+	}
+	for range (deafWithin + w.upTo(20*time.Second)) / tick {
+		pass(tick)
+	}
+	heal()
+	for end := s.repaired + rivalsWithin; len(w.Answering(vip)) > 1 && boottime.Now() < end; {
+		pass(time.Millisecond)
+	}
+	stays := w.Owner(vip)
+	for m, lasted := range served {
+		if lasted > served[stays]+uncertain {
+			w.fail("after the split, %v stays for %v; it has served for %v, and %v for %v", stays, vip, served[stays], m, lasted)
+		}
+	}
 	return s
 }
 

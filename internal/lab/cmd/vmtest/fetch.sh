@@ -10,7 +10,7 @@ programs="busybox-static bash kmod util-linux iproute2 nftables keepalived libte
 modules="veth bridge nf_tables nft_counter nft_meta_bridge sch_ingress sch_tbf sch_netem cls_bpf unix_diag tun
 	macvlan ipvlan 8021q bonding team team_mode_activebackup dummy vrf vxlan nfsd nfsv3 nfsv4
 	overlay inet_diag tcp_diag nf_conntrack_netlink nft_chain_nat nft_ct nft_fib_ipv4 nft_redir ip_vs ip_vs_sh"
-services=systemd-sysv,iproute2,procps,kmod,nftables,curl,keepalived,ipvsadm,nginx
+services=systemd-sysv,iproute2,procps,kmod,nftables,curl,keepalived,ipvsadm,nginx,haproxy,postgresql,redis-server
 
 work=$dir.part
 rm -rf "$work"

@@ -23,6 +23,8 @@ export RAFTVIP_NETNS=1 RAFTVIP_VM=1 RAFTVIP_BINARY=/raftvip
 in_debian() {
 	ln -f "$1" /raftvip /debian/
 	modprobe ip_vs # a machine cannot load modules
+	# The archive gives every file to root.
+	chroot /debian /bin/sh -c 'chown -R redis: /etc/redis /var/l*/redis; chown -R postgres: /etc/postgresql /var/l*/postgresql'
 	RAFTVIP_BUILD_DIR=/built RAFTVIP_RECIPE_EVENTS=. /usr/bin/unshare --mount /bin/bash -ec '
 		mount --bind /debian /debian
 		cd /debian

@@ -28,7 +28,7 @@ const usualSuites = "guard,vip,route,promises,daemon"
 
 var kernels = []kernel{
 	{"5.10", "bullseye", "amd64", usualSuites + ",devices,clock"},
-	{"6.1", "bookworm", "amd64", usualSuites + ",nfs,ipvs,ipvs-sync"},
+	{"6.1", "bookworm", "amd64", usualSuites + ",nfs,ipvs,ipvs-sync,migration"},
 	{"6.12", "trixie", "amd64", usualSuites + ",devices,clock"},
 	{"6.12-backports", "bookworm-backports", "amd64", "guard,promises"},
 	{"newest", "sid", "amd64", usualSuites},
@@ -62,6 +62,7 @@ var suites = []suite{
 	{"nfs", "cmd/raftvip-register", "^TestRegisterOnNFS$", nothing},
 	{"ipvs", "internal/lab/e2e", "^TestRecipeIPVS", machines},
 	{"ipvs-sync", "internal/cli/migrate", "^TestHintKeepsTheSyncDaemonOfIPVS$", nothing},
+	{"migration", "internal/lab/e2e", "^TestMigrationInPlace", machines},
 }
 
 type options struct {

@@ -20,7 +20,11 @@ func boot(ctx context.Context, o options, k kernel, suites []suite) (string, err
 	}
 	log := filepath.Join(o.dir, k.name+".log")
 	// QEMU 7.2 corrupts the flags after cmpxchg16b, which the kernel's allocator would use.
-	args, console := []string{"qemu-system-x86_64", "-cpu", "Westmere,-cx16"}, "ttyS0"
+	cpu := "Westmere,-cx16"
+	if k.release == userlandRelease { // its suites start HAProxy, which needs cmpxchg16b
+		cpu = "Westmere"
+	}
+	args, console := []string{"qemu-system-x86_64", "-cpu", cpu}, "ttyS0"
 	if k.arch == "arm64" {
 		args, console = []string{"qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a57"}, "ttyAMA0"
 	}
