@@ -108,6 +108,7 @@ func (d *Daemon) openRunners(listen string) {
 	if !d.kernel.Witness() {
 		d.kernel.Keep(d.memberAt, d.tiebreak.Crowding, keepalivedReturns)
 		d.kernel.Hearing.Tell(func(int) { d.inputs.Notify() })
+		d.linksChanged().Subscribe(&d.inputs) // a standby must report a lost carrier before the owner hands over to it
 		d.openServices()
 		parts.Services = d.services
 		d.openPlain()

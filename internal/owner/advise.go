@@ -45,6 +45,9 @@ func (o *Owner) advise(in *ownInputs, s *state.State, awaited int) time.Duration
 	if last, ok := o.ownerBeforeRestart(in.standing, s, nodes); ok && !holds {
 		in.decision = policy.AfterRestart(in.decision, in.now-o.leader.since, nextOwner(in.decision, nodes), last)
 	}
+	if !holds && o.isFirstLeader(in.standing, s) {
+		in.decision = policy.AfterReturn(in.decision, in.now-in.standing.Since, in.self, nodes)
+	}
 	o.considerRelay(in, nodes)
 	if in.decision.Transfer {
 		in.decision, in.handover = o.damping.retries.Next(in.decision, o.leader.policy, in.now, self, holds, o.state == owning, nodes)

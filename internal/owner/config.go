@@ -93,6 +93,8 @@ type Resolved struct {
 	Unreached bool
 	// Awaited counts those addresses that only wait for the node's own address, just after the carrier has returned.
 	Awaited int
+	// TrackedDown counts the tracked interfaces that have no carrier.
+	TrackedDown int
 	// DeliveredLater means that a cloud provider moves the addresses after a takeover, whose gap is thus unknown.
 	DeliveredLater bool
 }
@@ -122,6 +124,8 @@ type Report struct {
 	Out    []string
 	Owning bool
 	Term   uint64 // the term in which this node owns
+	// Lapsed means that this node has stood in, and waits for its lease to return.
+	Lapsed bool
 	// Coverage describes the addresses that cannot come up here, or is nil. Foreign lists copies of the
 	// addresses that other software configured. NotRemoved counts the addresses that cannot be
 	// removed.

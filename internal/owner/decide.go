@@ -28,7 +28,7 @@ type ownInputs struct {
 	stray string
 	// was is the ownership before this decision, or before the present lapse.
 	was ownership
-	// waits is set when a handover is due but waits for the handovers of other groups.
+	// waits is set when a handover is due but waits, as for the handovers of other groups.
 	waits bool
 	// handover is set when a handover to another node is to be tried now.
 	handover bool

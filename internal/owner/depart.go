@@ -35,5 +35,7 @@ func brokenSelf(n policy.Node) bool {
 // isUnfit reports whether a node must not own for now.
 func isUnfit(n policy.Node) bool { return n.Drained || len(n.Faults) > 0 }
 
-// IsDeparture reports whether an entry of View.Faults only says that the node stops or leaves.
-func IsDeparture(fault string) bool { return fault == policy.Stopping || fault == Leaving }
+// IsDeparture reports whether an entry of View.Faults only says that the node stops, leaves, or lets another go first.
+func IsDeparture(fault string) bool {
+	return fault == policy.Stopping || fault == Leaving || fault == justReplugged
+}

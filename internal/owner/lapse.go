@@ -27,6 +27,7 @@ type lapse struct {
 	term         uint64        // the term in which the node last owned
 	since, until time.Duration // the start of the silence and the end of the grace period
 	pinned       bool          // leadership.pinned of that term
+	stoodIn      bool          // the lease was that of a stand-in
 	rival        bool          // the node has stood in for a routed peer, which may have owned in the same term
 }
 
@@ -34,11 +35,17 @@ func (l lapse) active() bool { return l.until != 0 }
 
 // superseded reports whether another node may have owned the group since the lapse began. A leader
 // counts as an owner, because its report comes later than its addresses. A witness does not count
-// if no term lies between its own and this node's.
-func (l lapse) superseded(s *state.State, heard [2]group.HeardLeader) bool {
+// if no term lies between its own and this node's. Nor does the peer of a stand-in, until its report
+// says that it owns: a peer that returns is elected first, and then passes the group back.
+func (l lapse) superseded(s *state.State, heard [2]group.HeardLeader, owns func(nodeID string, term uint64) bool) bool {
 	return slices.ContainsFunc(heard[:], func(h group.HeardLeader) bool {
-		hasYielded := l.rival && h.At > l.since
-		return hasYielded || h.Term > l.term+1 || h.Term == l.term+1 && !s.Nodes[h.NodeID].Witness
+		switch {
+		case l.rival && h.At > l.since, h.Term > l.term+1:
+			return true
+		case l.stoodIn:
+			return h.Term >= l.term && h.At > l.since && owns(h.NodeID, h.Term)
+		}
+		return h.Term == l.term+1 && !s.Nodes[h.NodeID].Witness
 	})
 }
 
@@ -63,7 +70,7 @@ func (o *Owner) followLease(in ownInputs, s *state.State) {
 // mayResume reports whether this node could still end its lapse without a transition.
 func (o *Owner) mayResume(now time.Duration, s *state.State) bool {
 	inGracePeriod := o.cfg.Silent && now < o.lapse.until
-	if !inGracePeriod || o.lapse.superseded(s, o.cfg.Group.HeardLeaders()) {
+	if !inGracePeriod || o.lapse.superseded(s, o.cfg.Group.HeardLeaders(), o.cfg.Advice.Owns) {
 		return false
 	}
 	return !isUnfit(selfIn(o.candidates(s)))
@@ -79,7 +86,7 @@ func (o *Owner) beginLapse(why string) {
 	o.state = standby
 	o.periods.stopReason = why
 	o.periods.latest.last, o.periods.latest.stoodIn = since, o.standIn.active
-	o.lapse = lapse{term: o.periods.term, since: since, until: since, pinned: o.leader.pinned}
+	o.lapse = lapse{term: o.periods.term, since: since, until: since, pinned: o.leader.pinned, stoodIn: o.standIn.active}
 	o.lapse.rival = o.standIn.active && o.cfg.Routed != nil && o.cfg.Routed()
 	if o.cfg.Silent {
 		o.lapse.until += lapseGrace

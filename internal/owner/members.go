@@ -51,7 +51,7 @@ func (o *Owner) unreachablePeers(s *state.State) []string {
 
 func (o *Owner) publishReport(faults []string) {
 	t := Report{
-		Faults: faults, Out: o.outage.Instances, Owning: o.state == owning,
+		Faults: faults, Out: o.outage.Instances, Owning: o.state == owning, Lapsed: o.lapse.stoodIn,
 		Coverage: o.coverage(), Foreign: o.monitor.foreign, NotRemoved: o.monitor.notRemoved,
 		GaveUp: o.damping.patience.GaveUp(o.cfg.Now()), Loop: o.damping.decision.Loop,
 	}

@@ -57,9 +57,10 @@ type addressMonitor struct {
 	// unreached and deliveredLater are those of Resolved.
 	unreached, deliveredLater bool
 
-	// cause and hasCarrier cache causeOf and anyHasCarrier until addrs or links is replaced.
+	// cause, hasCarrier and unplugged cache causeOf and carriers until addrs or links is replaced.
 	cause      string
 	hasCarrier bool
+	unplugged  int
 	addrs      []vip.Address
 	links      []vip.Link
 
@@ -91,7 +92,8 @@ func (t *addressMonitor) check(now time.Duration, owns bool, addrs []vip.Address
 	t.unannounced = unannounced
 	if !known {
 		t.addrs, t.links = addrs, links
-		t.cause, t.hasCarrier = causeOf(addrs, links), anyHasCarrier(addrs, links)
+		running, unplugged := carriers(addrs, links)
+		t.cause, t.hasCarrier, t.unplugged = causeOf(addrs, links), running > 0, unplugged
 	}
 	t.owned, t.kept = owns, changed
 	st := keeper.Status()
@@ -130,13 +132,22 @@ func causeOf(addrs []vip.Address, links []vip.Link) string {
 	return b.String()
 }
 
-// anyHasCarrier reports whether some address is on a running interface. An untracked address counts too, because it may serve.
-func anyHasCarrier(addrs []vip.Address, links []vip.Link) bool {
+// carriers counts the interfaces of the addresses by their state. An untracked address counts too, because it may serve.
+func carriers(addrs []vip.Address, links []vip.Link) (running, unplugged int) {
 	used := make(map[string]bool)
 	for _, a := range addrs {
 		used[a.Carrier()] = true
 	}
-	return slices.ContainsFunc(links, func(l vip.Link) bool { return used[l.Name] && l.Running })
+	for _, l := range links {
+		switch {
+		case !used[l.Name]:
+		case l.Running:
+			running++
+		default:
+			unplugged++
+		}
+	}
+	return running, unplugged
 }
 
 // obstacles counts the addresses that cannot come up and keeps the first reason.

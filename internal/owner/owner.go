@@ -75,6 +75,7 @@ type Owner struct {
 	reannounce reannouncer
 	outage     policy.Outage
 	unplaced   unplaced
+	replug     replug
 	// reportedOwning is the value of Report.Owning that was last published.
 	reportedOwning bool
 	// version and listVersion identify the state that the Keeper's address list came from.

@@ -12,12 +12,17 @@ import (
 // restartOverlap is how long after its own start a node may still hear a leader that restarts with it.
 const restartOverlap = 2 * time.Second
 
-// ownerBeforeRestart returns the last owner, if this node is the first leader after a restart of all nodes.
-func (o *Owner) ownerBeforeRestart(standing group.Standing, s *state.State, nodes []policy.Node) (_ policy.Node, ok bool) {
+// isFirstLeader reports whether this process leads before it has owned, or followed another leader.
+func (o *Owner) isFirstLeader(standing group.Standing, s *state.State) bool {
 	heard := o.cfg.Group.HeardLeaders()[0]
 	leftAtStart := heard.At < o.startedAt+restartOverlap && standing.Since-heard.At > 2*s.Heartbeat.Current
-	firstLeader := standing.Leading && !standing.StandIn && (heard.NodeID == "" || leftAtStart)
-	if hasOwned := o.periods.firstTerm != 0; hasOwned || !firstLeader {
+	isElected, hasOwned := standing.Leading && !standing.StandIn, o.periods.firstTerm != 0
+	return isElected && !hasOwned && (heard.NodeID == "" || leftAtStart)
+}
+
+// ownerBeforeRestart returns the last owner, if this node is the first leader after a restart of all nodes.
+func (o *Owner) ownerBeforeRestart(standing group.Standing, s *state.State, nodes []policy.Node) (_ policy.Node, ok bool) {
+	if !o.isFirstLeader(standing, s) {
 		return policy.Node{}, false
 	}
 	last, _ := s.LastMove(o.cfg.Name)

@@ -71,11 +71,15 @@ func (o *Owner) read() iteration {
 	}
 	o.monitor.unreached, o.monitor.deliveredLater, o.monitor.unlisted = placed.Unreached, placed.DeliveredLater, placed.Unlisted
 	o.checkAddresses(placed.Addresses, placed.Unannounced)
-	o.publishReport(placed.Faults)
 	o.periods.latest = heardOwner(o.periods.latest, s, o.cfg.Name, o.cfg.Group.HeardLeaders(), o.cfg.Advice.Owns)
+	next := pollInterval
+	if left := o.awaitPreviousOwner(s, placed); left > 0 {
+		placed.Faults, next = append(placed.Faults, justReplugged), min(next, left)
+	}
+	o.publishReport(placed.Faults)
 	o.noteLeaders()
 	in := ownInputs{standing: standing, now: o.cfg.Now(), founded: s.Founded(), was: o.state}
-	return iteration{ownInputs: in, cluster: s, placed: placed, next: pollInterval}
+	return iteration{ownInputs: in, cluster: s, placed: placed, next: next}
 }
 
 // followStanding applies what has happened to the lease and the leadership since the last iteration.
@@ -107,13 +111,17 @@ func (o *Owner) resetLeadership(standing group.Standing, now time.Duration) {
 	o.leader.pinned = o.lapse.pinned || movedHereByOperator
 }
 
-// planHandover asks the policy. An owner's handover waits until those of other groups leave a slot.
+// planHandover asks the policy. An owner's handover waits just after the loss of a link, and until those of other groups leave a slot.
 func (o *Owner) planHandover(it *iteration) {
 	if mayOwn(it.standing) && it.founded {
 		o.logUnreachable(o.unreachablePeers(it.cluster))
 		it.dueIn(o.advise(&it.ownInputs, it.cluster, it.placed.Awaited))
 	}
 	o.damping.decision = it.decision
+	if left := o.replug.graceLeft(it.now, it.cluster.Heartbeat.Current, isUnfit(it.self)); left > 0 && it.handsOver() && o.state == owning {
+		it.handover, it.waits = false, true
+		it.dueIn(left)
+	}
 	needsSlot := it.handsOver() && o.state == owning
 	if needsSlot && !o.slot.ready(it.now) {
 		it.handover, it.waits = false, true

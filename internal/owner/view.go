@@ -27,6 +27,8 @@ type View struct {
 	FirstTerm uint64
 	// GraceUntil is when this node stops waiting for its lapsed lease, as boottime.Now, or 0.
 	GraceUntil time.Duration
+	// Lapsed is that of Report.
+	Lapsed bool
 	// Announced is set when this node owns the group and every address that can come up is up and
 	// announced.
 	Announced bool
@@ -110,7 +112,7 @@ func (o *Owner) setView(why string, faults []string) {
 	o.views.latest = View{
 		Owning: o.state == owning, Why: why, Since: since, LastIteration: now, Faults: faults, Outage: o.outage,
 		Owner: o.periods.latest.id, Term: o.periods.latest.term, Announced: o.state == owning && o.periods.upAt > 0,
-		Version: o.version, ListVersion: o.listVersion, FirstTerm: o.periods.firstTerm, GraceUntil: o.lapse.until,
+		Version: o.version, ListVersion: o.listVersion, FirstTerm: o.periods.firstTerm, GraceUntil: o.lapse.until, Lapsed: o.lapse.stoodIn,
 		Addresses: o.addresses, Unrecorded: o.standIn.unrecorded, Postponed: o.damping.decision.Postponed, Pinned: o.leader.pinned,
 	}
 	if o.state == owning {

@@ -35,6 +35,8 @@ type Node struct {
 	CaughtUp  bool
 	// HandedOver: the leader has the group from this node.
 	HandedOver bool
+	// Owning: it owns the group. Lapsed: it has stood in, and waits for its lease to return.
+	Owning, Lapsed bool
 	// Witness: never owns an address. Drained: the operator said "do not own".
 	Witness bool
 	Drained bool

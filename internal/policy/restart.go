@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"slices"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/policy/cause"
@@ -35,3 +36,25 @@ func AfterRestart(d Decision, led time.Duration, rival, last Node) Decision {
 	}
 	return d
 }
+
+// AfterReturn amends a decision of a node that is elected just after its start, and has led for the given time.
+// Its peer may have stood in, which the history does not show yet. That peer has the connections and the
+// newest data, so it keeps the group even if its lease has lapsed for a moment.
+func AfterReturn(d Decision, led time.Duration, self Node, nodes []Node) Decision {
+	at := slices.IndexFunc(nodes, func(n Node) bool { return !n.Self && !n.Witness && n.Connected })
+	if len(nodes) != 2 || at < 0 {
+		return d
+	}
+	peer := nodes[at]
+	eligible, _ := Eligible(peer)
+	_, harmful := HarmOf(self, peer)
+	switch hasReported := peer.ReportAge <= led; {
+	case hasReported && peer.holds() && eligible && !harmful:
+		return Decision{Transfer: true, To: peer.ID, Cause: cause.OwnedBefore, Reason: cause.OwnedBefore.Text(peer.name()), NextCheck: idleCheck}
+	case !hasReported && led < ReadyGrace && !d.Transfer && !d.Release:
+		return Decision{Release: true, Reason: "waiting for the report of " + peer.name() + ", which may have stood in", NextCheck: lastOwnerReplies / 5}
+	}
+	return d
+}
+
+func (n Node) holds() bool { return n.Owning || n.Lapsed }

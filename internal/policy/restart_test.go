@@ -80,3 +80,30 @@ func TestLastOwnerGoesBeforeAStandbyThatReportsSooner(t *testing.T) {
 		}
 	}
 }
+
+func TestPeerThatHasStoodInGoesFirstAfterAReturn(t *testing.T) {
+	const led = 20 * time.Millisecond
+	for _, c := range []struct {
+		name             string
+		led              time.Duration
+		change           func(*Node)
+		handsOver, waits bool
+	}{
+		{"its lease has lapsed", led, func(*Node) {}, true, false},
+		{"it has not reported the lapse yet", led, func(n *Node) { n.Lapsed, n.Owning = false, true }, true, false},
+		{"it has not stood in", led, func(n *Node) { n.Lapsed = false }, false, false},
+		{"it is in fault", led, func(n *Node) { n.Faults = []string{"script failed"} }, false, false},
+		{"it lacks an address", led, func(n *Node) { n.Coverage.Missing++ }, false, false},
+		{"its report is older than the election", led, func(n *Node) { n.ReportAge = time.Hour }, false, true},
+		{"its report does not come", ReadyGrace, func(n *Node) { n.ReportAge = time.Hour }, false, false},
+		{"it is dead", led, func(n *Node) { n.ReportAge, n.Connected = time.Hour, false }, false, false},
+	} {
+		self, peer := Node{ID: "a", Self: true, Priority: 150}, Node{ID: "b", Priority: 100, Voter: true, Connected: true, CaughtUp: true, Ready: true, Lapsed: true}
+		c.change(&peer)
+		d := AfterReturn(Decision{}, c.led, self, []Node{self, peer})
+		requireCause(t, d)
+		if d.Transfer != c.handsOver || d.Release != c.waits {
+			t.Errorf("%s: AfterReturn = %+v, want a hand-over: %v, a wait: %v", c.name, d, c.handsOver, c.waits)
+		}
+	}
+}

@@ -142,7 +142,7 @@ func (a *advice) here() map[string]health.Seen {
 // Publish implements owner.Advice.
 func (a *advice) Publish(t owner.Report) {
 	of := health.GroupReport{
-		Check: a.report(), Faults: t.Faults, Out: t.Out, Owning: t.Owning, OwningTerm: t.Term,
+		Check: a.report(), Faults: t.Faults, Out: t.Out, Owning: t.Owning, OwningTerm: t.Term, Lapsed: t.Lapsed,
 		Coverage: t.Coverage, Foreign: foreignCopies(t.Foreign), NotRemoved: t.NotRemoved,
 		Services: a.services(), Ports: a.Services.Ports(a.members.State()), Untracked: a.Services.Untracked(a.members.State()),
 		Duties: a.duties.of(a.file.Config(), a.members.State().Instances), Hooks: a.Hooks(a.name), GaveUp: t.GaveUp, Loop: t.Loop,

@@ -70,8 +70,9 @@ func (o pairOwner) Role() lan.Role {
 	nodes := append(o.t.advice.Candidates(o.t.State(), func(string) bool { return false }, false), policy.Node{Self: true}) // unfit unless a member
 	self := nodes[slices.IndexFunc(nodes, func(n policy.Node) bool { return n.Self })]
 	fit, _ := policy.Eligible(self)
+	view := o.t.Owner.View()
 	return lan.Role{
-		Owning: o.t.Owner.View().Owning, Answers: o.answers(func(netip.Addr) bool { return true }),
+		Owning: view.Owning, Lapsed: view.Lapsed, Answers: o.answers(func(netip.Addr) bool { return true }),
 		Fit: fit, Barred: !fit && self.Ready, Preempts: !self.NoPreempt, Missing: self.Coverage.Missing, Priority: self.Priority,
 	}
 }

@@ -20,6 +20,11 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Resolved) {
 		if len(in.Faults) > 0 {
 			checks[in.Name] = in.Faults
 		}
+		for _, term := range in.Terms {
+			if term.Kind == check.KindInterface && term.Failing() {
+				p.TrackedDown++
+			}
+		}
 	}
 	unannounced := s.Announcers.Obstacles()
 	p.Unannounced, p.DeliveredLater = unannounced.Addresses, s.movesByAPI(list.Instances)

@@ -65,9 +65,11 @@ func TestHistoryHasTheWholeRestartOfTheClientsSwitch(t *testing.T) {
 					s.tellOtherAddresses(back)
 					before := len(s.standby.Node().State().Moves)
 					repairOwner, repairStandby := s.fail(s.owner, front, how), s.fail(s.standby, front, how)
+					began := time.Now()
 					time.Sleep(switchBoots)
 					repairStandby()
 					s.AwaitOwner(dt.VIP, s.standby)
+					unserved := time.Since(began) // the standby has also waited for the previous owner
 					repairOwner()
 					time.Sleep(10 * time.Second)
 					moves := s.standby.Node().State().Moves[before:]
@@ -75,8 +77,8 @@ func TestHistoryHasTheWholeRestartOfTheClientsSwitch(t *testing.T) {
 					for _, m := range moves {
 						stated += m.Gap + cause.Parse(m.Reason).Delays[cause.Failing]
 					}
-					if (stated - switchBoots).Abs() > 2*time.Second {
-						t.Errorf("the switch was off for %v, and history states %v: %+v", switchBoots, stated, moves)
+					if (stated - unserved).Abs() > 2*time.Second {
+						t.Errorf("clients were not served for %v, and history states %v: %+v", unserved, stated, moves)
 					}
 				})
 			})

@@ -34,6 +34,8 @@ type GroupReport struct {
 	Owning bool     `json:"owning"`
 	// OwningTerm is the term in which it owns.
 	OwningTerm uint64 `json:"owning_term,omitempty"`
+	// Lapsed is that of owner.Report.
+	Lapsed bool `json:"lapsed,omitempty"`
 	// Coverage counts the addresses that the node has installed or could install; nil if nothing is
 	// wrong. Foreign lists copies of the addresses that other software configured on the node.
 	Coverage *policy.Coverage `json:"take,omitempty"`
@@ -240,7 +242,7 @@ func Candidates(s *state.State, group, self string, reports map[string]Seen, vot
 			Witness:  n.Witness, Drained: s.Drained(n, group),
 			Ready: h.Known && h.Check.Ready, Awaited: display.Clean(h.Check.Awaited()), Faults: h.faults(), Degraded: h.Check.Degraded,
 			Priority: h.Check.Priority, Lowered: h.Check.Lowered(), NoPreempt: h.Check.NoPreempt, Held: held, PreemptDelay: h.Check.PreemptDelay,
-			ReportAge: h.Age, Tie: tieOf(group, id),
+			ReportAge: h.Age, Tie: tieOf(group, id), Owning: h.Owning, Lapsed: h.Lapsed,
 			MasterDown: cmp.Or(h.Duties.MasterDown, defaultMasterDown), CheckCycle: h.Duties.CheckCycle,
 			Hooks: h.Hooks, HasMasterHook: h.Duties.MasterHook, GaveUp: h.GaveUp, Lacks: LackOf(s, id, reports).String(),
 		}

@@ -1,6 +1,7 @@
 package lan
 
 import (
+	"math"
 	"slices"
 	"time"
 )
@@ -83,8 +84,12 @@ func (l *loop) inputOf(it iteration, g watched, in input, seen []neighborFrame) 
 	in.eligible, in.barred, in.preempts = role.Fit, role.Barred, role.Preempts
 	in.unplugged = slices.ContainsFunc(g.targets, func(t Target) bool { return !slices.Contains(it.links, t.Link) })
 	in.own = entry{missing: role.Missing, priority: role.Priority}
-	if v.Retired && in.mutual && !in.leased {
+	switch {
+	case !in.mutual || in.leased:
+	case v.Retired:
 		in.own.priority = 0 // it would otherwise take back the group that it has tried to give up
+	case role.Lapsed:
+		in.own.priority = math.MaxUint16 // it still has the connections, so a peer that has just returned waits
 	}
 	// Only answers hold back a peer that knows no advertisements.
 	mustAnswer := in.legacy && len(g.targets) > 0

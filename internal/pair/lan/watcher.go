@@ -34,6 +34,8 @@ type Role struct {
 	Owning, Answers, Fit, Preempts bool
 	// Barred means that the node is unfit although all its checks have reported.
 	Barred bool
+	// Lapsed means that the node has stood in, and waits for its lease to return.
+	Lapsed bool
 	// Missing counts the addresses that the node cannot serve.
 	Missing, Priority int
 }
