@@ -35,7 +35,6 @@ var errStopped = errors.New("shutting down")
 type Executor struct {
 	forks   chan fork
 	stopped chan struct{} // closed when the forking thread is gone
-	pipes   pipeKeeper
 	// service is the socket of the script service, or "" to fork scripts here.
 	service string
 }
@@ -67,7 +66,6 @@ func (r *Executor) Serve(ctx context.Context) {
 	// Never unlocked, so that the thread ends with this goroutine. Scripts are not to inherit
 	// the daemon's high priority; if the thread cannot drop it, they do.
 	_ = sched.Ordinary()
-	defer r.pipes.close()
 	defer close(r.stopped)
 	for {
 		select {
@@ -118,13 +116,12 @@ func (r *Executor) perform(c Command, p *execProcess) Outcome {
 	if err != nil {
 		return notRun(err)
 	}
-	read, written, err := r.pipes.open()
+	read, written, err := os.Pipe()
 	if err != nil {
 		return notRun(fmt.Errorf("make a pipe: %w", err))
 	}
-	if written != nil {
-		cmd.Stdout, cmd.Stderr = written, written
-	}
+	defer read.Close()
+	cmd.Stdout, cmd.Stderr = written, written
 	var output io.Writer = &p.tail
 	if s := c.Streams; s != nil {
 		cmd.Stdin, cmd.Stdout = s.In, s.Out
@@ -135,17 +132,18 @@ func (r *Executor) perform(c Command, p *execProcess) Outcome {
 		spawn = r.spawnRemote
 	}
 	wait, err := spawn(cmd, c.Policy.Umask, p)
-	if written != nil {
-		written.Close()
-	}
+	written.Close()
 	begun()
 	if err != nil {
-		r.pipes.discard(read)
 		return notRun(err)
 	}
-	followed := r.pipes.follow(read, output)
+	followed := follow(read, output)
 	st, err := wait()
-	followed()
+	if held := followed(); held {
+		if err := leave(discarder(read), spawn); err != nil {
+			fmt.Fprintf(&p.tail, "\nnothing reads the output of the programs that it has left running: %v", err)
+		}
+	}
 	switch {
 	case err != nil:
 		return notRun(err)
@@ -155,6 +153,15 @@ func (r *Executor) perform(c Command, p *execProcess) Outcome {
 		return Exited(st.ExitStatus())
 	}
 	return Succeeded()
+}
+
+// leave runs a command that ends at once, and leaves a process behind.
+func leave(cmd *exec.Cmd, spawn func(*exec.Cmd, Umask, *execProcess) (waitFunc, error)) error {
+	wait, err := spawn(cmd, Umask{}, new(execProcess))
+	if err == nil {
+		_, err = wait()
+	}
+	return err
 }
 
 // A waitFunc waits for the end of a command.

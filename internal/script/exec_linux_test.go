@@ -252,36 +252,46 @@ exit 1`, dir)))
 	if _, err := os.Stat(dir + "/broken"); err == nil {
 		t.Error("the daemon's writes failed")
 	}
-	testutil.Eventually(t, "the pipe to be closed", func() bool {
-		r.pipes.mu.Lock()
-		defer r.pipes.mu.Unlock()
-		return len(r.pipes.held) == 0
-	})
 }
 
-// TestBackgroundChildrenCannotExhaustDescriptors: leftovers do not use up descriptors without a limit.
-func TestBackgroundChildrenCannotExhaustDescriptors(t *testing.T) {
-	var k pipeKeeper
-	var ends []*os.File
-	for range maxHeldPipes {
-		read, write, err := k.open()
-		testutil.Must(t, err)
-		k.follow(read, new(tail))() // the script has ended, somebody holds write
-		ends = append(ends, write)
+// holdersOf counts the descriptors of a pipe in the processes that match a pattern.
+func holdersOf(t *testing.T, pipe, pids string) (n int) {
+	t.Helper()
+	fds, err := filepath.Glob("/proc/" + pids + "/fd/*")
+	testutil.Must(t, err)
+	for _, fd := range fds {
+		if target, err := os.Readlink(fd); err == nil && target == pipe {
+			n++
+		}
 	}
-	if read, _, err := k.open(); read != nil || err != nil {
-		t.Errorf("pipe number %d: %v, %v; want none", maxHeldPipes+1, read, err)
-	}
-	for _, w := range ends[:maxHeldPipes/2] {
-		testutil.Must(t, w.Close())
-	}
-	testutil.Eventually(t, "pipes to be free", func() bool { k.mu.Lock(); defer k.mu.Unlock(); return len(k.held) == maxHeldPipes/2 })
-	k.close()
-	if len(k.held) != 0 {
-		t.Errorf("%d pipes after close", len(k.held))
-	}
-	for _, w := range ends[maxHeldPipes/2:] {
-		testutil.Must(t, w.Close())
+	return n
+}
+
+func TestBackgroundChildOutlivesTheDaemonAndCostsItNoDescriptor(t *testing.T) {
+	for _, service := range []bool{false, true} {
+		t.Run(fmt.Sprint("service=", service), func(t *testing.T) {
+			stopService := func() {}
+			if service {
+				stopService = serveScripts(t, scriptSocket(t))
+			}
+			r, dir := NewExecutor(), t.TempDir()
+			ctx, stop := context.WithCancel(t.Context())
+			ended := make(chan struct{})
+			go func() { defer close(ended); r.Serve(ctx) }()
+			p := r.Start(ownScript(t, fmt.Sprintf(`readlink /proc/$$/fd/2; cd %s
+(while [ ! -e stop ] && [ -e "$PWD" ]; do sleep 0.02; done; seq 100000 && touch written) &
+exit 1`, dir)))
+			pipe := testutil.Receive(t, p.Done(), "the outcome").Output
+			if held := holdersOf(t, pipe, "self"); held != 0 || !strings.HasPrefix(pipe, "pipe:") {
+				t.Errorf("the daemon has %d descriptors of %q", held, pipe)
+			}
+			stop()
+			<-ended
+			stopService()
+			testutil.WriteFile(t, filepath.Join(dir, "stop"), "", 0o644)
+			testutil.Eventually(t, "the child to have written", func() bool { _, err := os.Stat(dir + "/written"); return err == nil })
+			testutil.Eventually(t, "the reader to end with the child", func() bool { return holdersOf(t, pipe, "[0-9]*") == 0 })
+		})
 	}
 }
 

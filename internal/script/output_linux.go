@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"os/exec"
 	"strings"
 	"sync"
 	"time"
@@ -15,9 +16,8 @@ import (
 const (
 	// tailSize is how many bytes of a script's output are kept.
 	tailSize = 512
-	// maxHeldPipes limits the pipes kept open for processes that scripts left running. Beyond the
-	// limit, script output goes to /dev/null.
-	maxHeldPipes = 64
+	// closesWithin is how long a pipe may stay open after its script has ended, as in a process that another run has just forked.
+	closesWithin = 10 * time.Millisecond
 )
 
 // A tail keeps the last bytes written to it. Safe for concurrent use.
@@ -49,73 +49,27 @@ func (t *tail) text() string {
 	return printable(t.buf)
 }
 
-// A pipeKeeper creates the pipes for script output, and keeps draining those that a script's child
-// still holds. A check that restarts a service must neither wait for the service to exit nor break
-// it by closing its standard output.
-type pipeKeeper struct {
-	mu     sync.Mutex
-	held   map[*os.File]bool
-	closed bool
-	wg     sync.WaitGroup
-}
-
-// open returns both ends of a pipe, or two nils if the limit is reached.
-func (k *pipeKeeper) open() (read, write *os.File, err error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.closed || len(k.held) >= maxHeldPipes {
-		return nil, nil, nil
-	}
-	if read, write, err = os.Pipe(); err != nil {
-		return nil, nil, err
-	}
-	if k.held == nil {
-		k.held = make(map[*os.File]bool)
-	}
-	k.held[read] = true
-	return read, write, nil
-}
-
-// discard closes a pipe. nil is fine.
-func (k *pipeKeeper) discard(read *os.File) {
-	if read == nil {
-		return
-	}
-	k.mu.Lock()
-	delete(k.held, read)
-	k.mu.Unlock()
-	read.Close()
-}
-
 // follow copies the pipe to t. Call the returned function after the script has ended. It ensures
-// that t has all of the script's own output, and does not wait for other writers.
-func (k *pipeKeeper) follow(read *os.File, t io.Writer) (ended func()) {
-	if read == nil {
-		return func() {}
-	}
+// that t has all of the script's own output, and reports whether another process still holds the pipe.
+func follow(read *os.File, t io.Writer) (ended func() (held bool)) {
 	copied := make(chan error, 1)
 	go func() {
 		_, err := io.Copy(t, read)
 		copied <- err
 	}()
-	return func() {
-		_ = read.SetReadDeadline(time.Now()) // ends the copy
-		if err := <-copied; !errors.Is(err, os.ErrDeadlineExceeded) || drained(read, t) {
-			k.discard(read)
-			return
-		}
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		if k.closed {
-			read.Close()
-			return
-		}
-		_ = read.SetReadDeadline(time.Time{})
-		k.wg.Go(func() {
-			_, _ = io.Copy(io.Discard, read)
-			k.discard(read)
-		})
+	return func() bool {
+		_ = read.SetReadDeadline(time.Now().Add(closesWithin))
+		return errors.Is(<-copied, os.ErrDeadlineExceeded) && !drained(read, t)
 	}
+}
+
+// discarder returns a command that leaves a reader of a pipe behind. A program that a script has left running
+// would die at its next output without one, so that reader must outlive the daemon. It ends with the last writer.
+func discarder(read *os.File) *exec.Cmd {
+	const shell = "/bin/sh"
+	cmd := scriptCmd(shell, []string{shell, "-c", "exec 3<&0; cat <&3 3<&- &"}, environment(), nil)
+	cmd.Stdin = read
+	return cmd
 }
 
 // drained copies the current content of the pipe and reports whether all writers have closed it.
@@ -144,17 +98,6 @@ func drained(read *os.File, t io.Writer) (end bool) {
 		return true
 	})
 	return end || err != nil
-}
-
-// close closes all pipes and waits for their readers.
-func (k *pipeKeeper) close() {
-	k.mu.Lock()
-	k.closed = true
-	for read := range k.held {
-		_ = read.SetReadDeadline(time.Now())
-	}
-	k.mu.Unlock()
-	k.wg.Wait()
 }
 
 // printable makes output of a script fit to be shown: valid UTF-8 without
