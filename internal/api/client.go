@@ -67,6 +67,8 @@ func (c *Client) Call(ctx context.Context, path string, in, out any) error {
 	switch path {
 	case PathStatus, PathHistory, PathVIPs, PathTokens:
 		within = statusWithin
+	case PathHookRun:
+		within = 24 * time.Hour // a hook has no limit by default
 	}
 	if end, ok := ctx.Deadline(); ok {
 		within = min(within, max(time.Until(end), 0))

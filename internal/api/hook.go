@@ -34,6 +34,17 @@ func (h Hook) Failed() bool {
 	return h.Retry || endedBadly
 }
 
+// A HookRunRequest asks a node to repeat the commands of its current state.
+type HookRunRequest struct {
+	// Names limits that to some instances and sync groups.
+	Names []string `json:"names,omitempty"`
+}
+
+// A HookRunResult has the commands that have run.
+type HookRunResult struct {
+	Hooks []Hook `json:"hooks"`
+}
+
 // A MasterHook is an instance or sync group of an owner whose commands for MASTER have not succeeded.
 type MasterHook struct {
 	Name string `json:"name"`

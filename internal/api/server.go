@@ -30,6 +30,7 @@ const (
 	PathLease    = "/v1/lease"
 	PathVIPs     = "/v1/vips"
 	PathReload   = "/v1/reload"
+	PathHookRun  = "/v1/hook/run"
 	PathCheck    = "/v1/check-config"
 	PathLeave    = "/v1/leave"
 	PathTokens   = "/v1/tokens"

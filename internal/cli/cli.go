@@ -66,7 +66,7 @@ func commandsOn(g *globals) *cobra.Command {
 	legacy.register(root)
 	addGroup(root, "Set up", initCommand(g), joinCommand(g), tokenCommand(g), migrateCommand(g), setCommand(g), serviceCommand(g), tiebreakCommand(g), vipCommand(g))
 	addGroup(root, "Inspect", statusCommand(g), doctorCommand(g), historyCommand(g), announceCommand(g), debugCommand(g), versionCommand(g))
-	addGroup(root, "Maintain", drainCommand(g), undrainCommand(g), transferCommand(g), drillCommand(g), reloadCommand(g), nodeCommand(g), leaveCommand(g), secretCommand(g))
+	addGroup(root, "Maintain", drainCommand(g), undrainCommand(g), transferCommand(g), drillCommand(g), reloadCommand(g), hookCommand(g), nodeCommand(g), leaveCommand(g), secretCommand(g))
 	addGroup(root, "Recover", backupCommand(g), recoverCommand(g), cleanupCommand(g), resetCommand(g))
 	addGroup(root, "Work with files", checkConfigCommand(g), configCommand(g), importCommand(g))
 	addGroup(root, "Run", runCommand(g), witnessCommand(g), runWhileOwnerCommand(g), checkURLCommand(), manualCommand(), serveScriptsCommand(), examineHostCommand())

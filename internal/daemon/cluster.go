@@ -91,6 +91,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 	control := d.member.Control
 	d.tiebreak.Routes(d.member.Peers, control)
 	api.Handle(control, api.PathCheck, d.file.Check)
+	api.Handle(control, api.PathHookRun, d.observers.Hooks.RunAgain)
 	control.Handle("GET /", d.observers.Page())
 	d.socket = control
 	return nil

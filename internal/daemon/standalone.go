@@ -39,6 +39,7 @@ func (d *Daemon) openStandalone() error {
 	api.Handle(mux, api.PathStatus, func(context.Context, struct{}) (api.Status, error) { return d.server.StandaloneStatus(), nil })
 	api.Handle(mux, api.PathCheck, d.file.Check)
 	api.Handle(mux, api.PathReload, d.Reload)
+	api.Handle(mux, api.PathHookRun, d.observers.Hooks.RunAgain)
 	d.server.DebugRoutes(mux)
 	mux.Handle("GET /", d.observers.Page())
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {

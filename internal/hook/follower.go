@@ -50,6 +50,7 @@ type follower struct {
 	initial  Present // the first state
 	now      Present
 	progress progress // of now
+	requests []request
 	// watches are called with each new state, by the context that they end.
 	watches map[context.Context]func(Present)
 	// overtaken counts the commands of older states that still run, and claims those for MASTER that run.
@@ -167,7 +168,8 @@ func (f *follower) follow(running, ctx, final context.Context) {
 			ctx = final
 			f.outwait(ctx, before, now)
 		}
-		if f.undone.Swap(false) {
+		requests, began := f.takeRequests(now), time.Now().Round(0)
+		if f.undone.Swap(false) || len(requests) > 0 {
 			d = done{}
 		}
 		switch {
@@ -221,6 +223,7 @@ func (f *follower) follow(running, ctx, final context.Context) {
 		if now.State != Master && !newer {
 			f.order.setHolds(f, false)
 		}
+		f.answer(requests, now.Subject, began)
 		d, before = next, now
 		if first && now.State != Unknown {
 			first = false

@@ -40,7 +40,7 @@ var (
 	awaitProvider  = hint.Run("if this lasts, see", "raftvip announce status")
 	leaveSecond    = hint.Plain("on each node of the cluster that lists fewer nodes, run raftvip reset --force (in a container, delete its data), write all nodes in peers, and start raftvip")
 	settleFile     = hint.Plain("run raftvip reload --force --dry-run on NODE, and repeat it without --dry-run if all changes are right; otherwise correct that file, and run raftvip reload there")
-	rerunHook      = hint.Plain(`correct what "journalctl -u raftvip" shows on NODE`).Risk("to run its hooks again, which also takes its addresses away, run there", restartDaemon)
+	rerunHook      = hint.Plain(`correct what "journalctl -u raftvip" shows on NODE`).Run("to repeat its hooks, run there", "raftvip hook run")
 	removeConflict = hint.Plain("find that machine and remove the address from it")
 )
 

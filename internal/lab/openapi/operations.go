@@ -24,6 +24,7 @@ var calls = []call{
 	{api.PathDrill, "Move a group away and back, and measure the gaps", api.DrillRequest{}, api.DrillResult{}},
 	{api.PathDoctor, "Examine the members and the network", none, doctor.Report{}},
 	{api.PathReload, "Read the configuration file again", api.ReloadRequest{}, api.ReloadResult{}},
+	{api.PathHookRun, "Repeat the hooks of the node's current state", api.HookRunRequest{}, api.HookRunResult{}},
 	{api.PathCheck, "List the problems of a configuration file", api.CheckRequest{}, api.Checked{}},
 	{api.PathSet, "Change the cluster's settings", api.SetRequest{}, api.SetResult{}},
 	{api.PathSettings, "List the settings, addresses and services with their sources", none, api.Settings{}},

@@ -32,6 +32,7 @@ type action struct {
 
 var actions = map[string]action{
 	api.PathReload:        {name: "reload"},
+	api.PathHookRun:       {name: "hook-run"},
 	api.PathConfig:        {name: "configure", hidden: true},
 	api.PathTransfer:      {name: "transfer"},
 	api.PathDrill:         {name: "drill"},
