@@ -24,7 +24,7 @@ func TestHookRunRepeatsAFailedMasterHookAndMovesNothing(t *testing.T) {
 		cured := try(owner, "hook run WEB")
 		o.must(cured.is(0))
 		o.must(containsAll(cured.stdout, "notify_master of WEB (MASTER) ", "in 1m15s"))
-		o.must(containsAll(cured.stderr, "waiting for notify_master of WEB"))
+		o.must(containsAll(cured.stderr, "still waiting"))
 		if holder := o.Hosting.Holder("WEB"); holder != owner {
 			t.Errorf("the provider delivers to %v", holder)
 		}

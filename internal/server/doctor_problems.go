@@ -12,7 +12,9 @@ import (
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/owner"
+	"github.com/raftvip/raftvip/vip/guard"
 )
 
 // addStatus adds what follows from the status to a report. It tests the tie-breaker first.
@@ -98,8 +100,8 @@ func printable(all []doctor.Problem) []doctor.Problem {
 	return all
 }
 
-// explainHeartbeat says why the timeout has its value. keptByMigrate is config.Config.KeepsTimeout.
-func explainHeartbeat(s *state.State, reports []cluster.SeenReport, keptByMigrate bool) api.Heartbeat {
+// explainHeartbeat says why the timeout has its value.
+func explainHeartbeat(s *state.State, reports []cluster.SeenReport, seen map[string]health.Seen) api.Heartbeat {
 	h := api.Heartbeat{Mode: api.HeartbeatAuto}
 	if s.Heartbeat.Configured != cluster.AutoHeartbeatMin || s.Settings.Timeout != 0 {
 		h.Mode = api.HeartbeatFixed
@@ -117,7 +119,7 @@ func explainHeartbeat(s *state.State, reports []cluster.SeenReport, keptByMigrat
 		switch {
 		case r.MinHeartbeat > max(need, a.Floor) && s.Pair.Tiebreak.Mode == state.TiebreakRouted:
 			h.Why, h.FallsAfter = "tiebreak routed waits as long as keepalived", time.Time{}
-		case r.MinHeartbeat > max(need, a.Floor) && keptByMigrate && h.Mode == api.HeartbeatAuto:
+		case r.MinHeartbeat > max(need, a.Floor) && h.Mode == api.HeartbeatAuto && seen[r.NodeID].Guard != string(guard.Lifetime):
 			h.Why, h.FallsAfter = "migrate has kept keepalived's timeout", time.Time{}
 		case r.MinHeartbeat > max(need, a.Floor):
 			h.Why, h.FallsAfter = "the guard of "+node.Name+" needs it", time.Time{}

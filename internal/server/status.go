@@ -116,7 +116,7 @@ func (srv *Server) clusterStatus(s *state.State, standing group.Standing, seen o
 	c := api.Cluster{
 		ID: srv.Node.Self().ClusterID, Term: standing.Term, Version: s.Version,
 		HeartbeatTimeout: s.Heartbeat.Current.Seconds(), Reachable: seen.reachable, Silent: seen.silent, Epoch: s.Epoch.Number, FeatureLevel: s.FeatureLevel(),
-		Heartbeat: explainHeartbeat(s, srv.Node.Reports(), srv.File.Config().KeepsTimeout()),
+		Heartbeat: explainHeartbeat(s, srv.Node.Reports(), srv.Reports.Seen()),
 	}
 	if standing.LeaderID != "" {
 		c.Leader = owner.NameOf(s, standing.LeaderID)

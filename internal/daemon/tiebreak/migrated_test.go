@@ -13,18 +13,19 @@ import (
 
 func TestMigratedPairKeepsKeepalivedsTimeoutUnlessChosen(t *testing.T) {
 	const earlier, keeps = "#\n# replaces: {}\n", "#\n" + `# replaces: {"keeps_timeout":true}` + "\n"
+	const auto = "raft {\nheartbeat_timeout auto\n}\n"
 	for name, tt := range map[string]struct {
-		head string
-		want time.Duration
+		head, standbys string
+		want           time.Duration
 	}{
-		"migrated now":     {keeps, 3 * time.Second},
-		"migrated earlier": {earlier, dt.Heartbeat},
-		"a line":           {keeps + "raft {\nheartbeat_timeout auto\n}\n", dt.Heartbeat},
+		"migrated now":              {keeps, keeps, 3 * time.Second},
+		"only the owner has a hook": {keeps, earlier, 3 * time.Second},
+		"migrated earlier":          {earlier, earlier, dt.Heartbeat},
+		"a line":                    {keeps + auto, keeps + auto, dt.Heartbeat},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dt.Run(t, func(t *testing.T, w *dt.World) {
-				file := tt.head + dt.File(100)
-				owner, standby := w.Add(file), w.Add(file)
+				owner, standby := w.Add(tt.head+dt.File(100)), w.Add(tt.standbys+dt.File(100))
 				owner.Init()
 				owner.Start()
 				w.AwaitVoters(owner)
