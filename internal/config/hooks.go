@@ -263,3 +263,8 @@ func (c *Config) HooksOf(in *Instance) []Hooks {
 func (c *Config) HasMasterHook(in *Instance) bool {
 	return slices.ContainsFunc(c.HooksOf(in), func(h Hooks) bool { return h.Master != nil || h.Any != nil })
 }
+
+// HasBackupHook reports whether an instance or its sync group has a command for BACKUP.
+func (c *Config) HasBackupHook(in *Instance) bool {
+	return slices.ContainsFunc(c.HooksOf(in), func(h Hooks) bool { return h.Backup != nil || h.Any != nil })
+}

@@ -9,12 +9,18 @@ import (
 )
 
 // OutwaitsRestart returns a function that reports whether the instances stay during a quick restart of a service, because a move takes longer.
-// Under tiebreak routed that holds only for a proxy: the master hook may also promote a database, which can return from a crash without its data.
+// Where the hooks may promote a database, that holds only for a proxy: a database can return without its data, while its replica has them.
 func OutwaitsRestart(instances []state.Instance, file *config.Config, cluster *state.State) func(name string) bool {
-	byDriver, byHook := file.MovesSlowly(instances), false
-	if cluster.Pair.Tiebreak.Mode == state.TiebreakRouted {
-		inFile := file.InstancesFor(instances)
-		byHook = slices.ContainsFunc(instances, func(in state.Instance) bool { return inFile[in.Name] != nil && file.HasMasterHook(inFile[in.Name]) })
+	byDriver, routed := file.MovesSlowly(instances), cluster.Pair.Tiebreak.Mode == state.TiebreakRouted
+	if !byDriver && !routed {
+		return func(string) bool { return false }
 	}
-	return func(name string) bool { return byDriver || byHook && settings.IsProxy(name) }
+	inFile := file.InstancesFor(instances)
+	some := func(has func(*config.Instance) bool) bool {
+		return slices.ContainsFunc(instances, func(in state.Instance) bool { return inFile[in.Name] != nil && has(inFile[in.Name]) })
+	}
+	masterHook := some(file.HasMasterHook)
+	// Without a driver, the master hook is why a move is slow, and nothing shows what else it does.
+	slow, mayPromote := byDriver || masterHook, masterHook && (!byDriver || some(file.HasBackupHook))
+	return func(name string) bool { return slow && (!mayPromote || settings.IsProxy(name)) }
 }
