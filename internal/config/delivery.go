@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/announce/message"
@@ -139,6 +140,21 @@ func (c *Config) Delivered(instances []state.Instance, by ...Delivery) (out []ne
 // MovesSlowly reports whether a provider's API alone moves some address of the instances.
 func (c *Config) MovesSlowly(instances []state.Instance) bool {
 	return len(c.Delivered(instances, ByCloud, ByProvider)) > 0
+}
+
+// CloudTimeout returns the longest timeout among the clouds that move addresses of the instances, or 0.
+func (c *Config) CloudTimeout(instances []state.Instance) (longest time.Duration) {
+	index := c.Index()
+	for _, in := range instances {
+		for _, a := range in.Addresses {
+			for _, by := range index.Announcers(in.Name, a.Prefix.Addr(), a.Dev) {
+				if by.MovesByAPI() {
+					longest = max(longest, c.CloudOf(by).Timeout)
+				}
+			}
+		}
+	}
+	return longest
 }
 
 func (c *Config) leavesToProvider(by Announcer) bool {

@@ -167,7 +167,7 @@ func (d *Daemon) openObservers() {
 		Log: d.log, File: d.file.Config, DataDir: d.data.Path(), Checks: d.checks, Node: d.node, Runners: d.runners, Timings: d.timings,
 		Routers: d.virtualRouters, Kernel: d.kernel.Routes, IsVirtual: d.isVirtual, Witness: d.kernel.Witness(), Service: d.env.Service,
 		Snapshots: &d.snapshots, Inputs: &d.inputs, OpenCloud: d.env.OpenCloud, RunHook: d.env.RunHook, Pair: d.tiebreak,
-		Passive: d.succession.awaited, KeepalivedReturns: keepalivedReturns,
+		Passive: d.succession.awaited, KeepalivedReturns: keepalivedReturns, Mounted: d.env.Mounted,
 	})
 	if d.tiebreak != nil {
 		d.tiebreak.Observe(d.observers.Announcers, d.observers.HookProgress)

@@ -22,6 +22,7 @@ import (
 	"github.com/raftvip/raftvip/internal/node/knock"
 	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/sys/disks"
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 	"github.com/raftvip/raftvip/internal/sys/tcpport"
@@ -41,6 +42,8 @@ type Env struct {
 	Sockets   service.Sockets
 	Knocks    knock.Network
 	Cards     survey.Host
+	// Mounted is disks.Table.Mounted.
+	Mounted func() ([]string, error)
 	// ShuttingDown, which may be nil, reports whether the whole machine is stopping.
 	ShuttingDown func(context.Context) bool
 
@@ -78,7 +81,7 @@ func Linux(log *slog.Logger) Env {
 	return Env{
 		Log: log, Machine: linux{machine.NewPoller()}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{Child: doctor.NewChild()},
 		Service: systemd.Socket{}, Units: service.Systemd{}, Sockets: &tcpport.Diag{}, Knocks: knock.Linux{},
-		Cards: survey.Linux{}, ShuttingDown: systemctl.ShuttingDown,
+		Cards: survey.Linux{}, ShuttingDown: systemctl.ShuttingDown, Mounted: new(disks.Table).Mounted,
 	}
 }
 

@@ -45,6 +45,7 @@ func (d *Daemon) commonTasks(s *supervisor, ln net.Listener) []task {
 		{"hooks", phaseAddresses, infallible(func(ctx context.Context) {
 			d.observers.Hooks.Run(s.context(phaseOwnership), ctx.Done())
 			<-ctx.Done()
+			d.observers.AwaitLastAnswer()
 		})},
 		{"checks", phaseOwnership, d.checks.Run},
 	}
@@ -82,6 +83,7 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 		tasks = append(tasks,
 			task{"services", phaseAddresses, infallible(d.services.Run)}, // a failure must end a drain
 			task{"succession", phaseOwnership, infallible(func(ctx context.Context) { d.succeed(ctx); <-ctx.Done() })},
+			task{"shared disks", phaseOwnership, infallible(d.observers.WatchDisks)},
 			task{"last report", phaseConnections, infallible(d.reportStop)},
 			task{"knocks", phaseConnections, infallible(d.knocker.Run)},
 			task{"client path", phaseConnections, infallible(d.clientPath.Run)},

@@ -51,6 +51,7 @@ type follower struct {
 	now      Present
 	progress progress // of now
 	requests []request
+	release  Release
 	// watches are called with each new state, by the context that they end.
 	watches map[context.Context]func(Present)
 	// overtaken counts the commands of older states that still run, and claims those for MASTER that run.
@@ -203,6 +204,7 @@ func (f *follower) follow(running, ctx, final context.Context) {
 		if now.State == Master {
 			if len(calls) == 0 || f.awaitTurn(running, now) {
 				f.order.setHolds(f, true)
+				f.noteRelease(now)
 			} else {
 				calls, all = nil, false
 			}
@@ -221,6 +223,7 @@ func (f *follower) follow(running, ctx, final context.Context) {
 		ended()
 		prepared()
 		if now.State != Master && !newer {
+			f.noteRelease(now)
 			f.order.setHolds(f, false)
 		}
 		f.answer(requests, now.Subject, began)

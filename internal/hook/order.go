@@ -67,8 +67,8 @@ func (o *order) await(ctx context.Context, now Present, released AwaitRelease) {
 	}
 }
 
-// AwaitRelease returns when the hooks of the node that handed a group over have ended. term is that of
-// this node's takeover.
+// AwaitRelease returns when the previous owner of a group has released what this node's commands for MASTER may take.
+// term is that of this node's takeover.
 type AwaitRelease func(ctx context.Context, group string, term uint64)
 
 // Releasing reports whether this node has yet to finish the commands with which it gives up a group, by

@@ -34,7 +34,7 @@ func masterHooks(j *judge) {
 				}
 			case j.Tiebreak.IsRouted(): // see unfinishedHooks
 			case h.Phase == api.HookWaiting:
-				j.Add(pending, n.Name, "%s waits on the owner %s until earlier hooks have ended, there or on the previous owner", name, n.Name).Groups = owned
+				j.Add(pending, n.Name, "%s waits on the owner %s for earlier hooks, or until the previous owner has released a disk or a cloud's address", name, n.Name).Groups = owned
 			case h.Phase == api.HookRunning:
 				j.Add(pending, n.Name, "%s has not finished on the owner %s", name, n.Name).Groups = owned
 			}

@@ -59,6 +59,8 @@ type Config struct {
 	OpenCloud func(message.Cloud) announce.Driver
 	// RunHook, if not nil, replaces the executor of the hooks.
 	RunHook HookRunner
+	// Mounted is disks.Table.Mounted.
+	Mounted func() ([]string, error)
 	// Pair is unused without a cluster.
 	Pair Pair
 	// Passive leaves hooks, routes and announcements to keepalived until Succeed.
@@ -96,6 +98,7 @@ type Observers struct {
 	// masters are the instances that this node was master of, for Routes.
 	masters  map[string]bool
 	handoffs handoffs
+	disks    *sharedDisks
 	outages  statuspage.Outages
 	// hadLeader is set once the cluster has had a leader since this daemon started.
 	hadLeader atomic.Bool
@@ -110,7 +113,7 @@ type Observers struct {
 
 // New builds the observers and starts nothing.
 func New(c Config) *Observers {
-	o := &Observers{Config: c, runner: script.NewExecutor()}
+	o := &Observers{Config: c, runner: script.NewExecutor(), disks: newSharedDisks()}
 	o.Hooks = hook.New(hook.Config{
 		Log: c.Log, File: c.File, Present: o.presentForHooks, Snapshots: c.Snapshots, Runner: cmp.Or[hook.Runner](c.RunHook, o.runner), Started: c.Checks.Started, Say: c.Service.Status,
 		Path: filepath.Join(c.DataDir, hooksFile), Changed: c.Inputs,

@@ -80,6 +80,8 @@ type NodeReport struct {
 	// NoKnock is set if the node neither knocks nor wants knocks. Knocks are its results.
 	NoKnock bool    `json:"no_knock,omitempty"`
 	Knocks  []Knock `json:"knocks,omitempty"`
+	// Disks has the mount points of the shared disks that the node holds, by the name of the group.
+	Disks map[string][]string `json:"disks,omitempty"`
 	// What follows is for status only.
 	Program     string              `json:"program,omitempty"`
 	Drift       []string            `json:"drift,omitempty"`

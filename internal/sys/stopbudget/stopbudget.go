@@ -40,6 +40,8 @@ const (
 const (
 	// Hooks is for notify_stop. It includes RunningHook, for a command of an earlier state.
 	Hooks, RunningHook = 12 * time.Second, 4 * time.Second
+	// LastAnswer is for telling the successor that a shared disk is unmounted.
+	LastAnswer = 500 * time.Millisecond
 	// Script is the default of shutdown_script_timeout.
 	Script = 10 * time.Second
 	// Flush is the wait for the reader of the log.
@@ -49,7 +51,7 @@ const (
 const (
 	handOver = Together + Slot + Release + Transfer + Successor
 	// Total is the longest stop of the daemon.
-	Total = handOver + max(Drain, Provider, PeerCatchUp+PeerConfirm, Drivers, LastReport) + Hooks + Script + Flush
+	Total = handOver + max(Drain, Provider, PeerCatchUp+PeerConfirm, Drivers, LastReport) + Hooks + LastAnswer + Script + Flush
 	// Allowed is the limit in the shipped unit, manifests and pages.
 	Allowed = 60 * time.Second
 )

@@ -21,6 +21,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check/checktest"
+	"github.com/raftvip/raftvip/internal/daemon/reporting"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/keepalived"
 	"github.com/raftvip/raftvip/internal/pki"
@@ -46,6 +47,10 @@ type Machine struct {
 	Tracked *checktest.FakeLinks
 	// Units are the machine's systemd services.
 	Units Units
+	// Disks are the mounted disks that the machine's boot does not mount.
+	Disks Disks
+	// RunHook, if not nil, runs the hooks in place of the real executor.
+	RunHook reporting.HookRunner
 	// NoDefaultRoute and ForwardsPorts are what the daemon finds in its routes and NAT rules. They affect no packet.
 	NoDefaultRoute, ForwardsPorts atomic.Bool
 	// Probes counts the network probes of doctor that ran to their end.

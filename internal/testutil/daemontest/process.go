@@ -76,10 +76,12 @@ func (p *process) run(ctx context.Context) error {
 		Inspector: inspector{p}, Service: service{p}, Units: &p.Units, Sockets: &p.Units, Knocks: knocks{p.Machine}, Cards: cardHost{p},
 		Files:   &config.Options{HostName: p.Name, FS: syntax.Rooted(&p.files)},
 		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: p.frames(), Register: registerClient{p}, IsCard: p.isCard, WatchArrivals: p.watchArrivals},
-		PauseClock: p.clock.now, OpenCloud: p.openCloud,
+		PauseClock: p.clock.now, OpenCloud: p.openCloud, Mounted: p.Disks.list,
 	}
 	if p.w.Hosting != nil {
 		env.RunHook = hostedHooks{p}
+	} else if p.RunHook != nil {
+		env.RunHook = ownHooks{p}
 	}
 	for {
 		d, err := daemon.Start(ctx, configfile.Settings{ConfigPath: p.ConfigPath, DataDir: p.Dir, Program: "test"}, env, nil)

@@ -1,0 +1,161 @@
+package reporting
+
+import (
+	"context"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/hook"
+	"github.com/raftvip/raftvip/internal/sys/stopbudget"
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+// This file finds the disks that go with this node's ownership. diskwait.go has the successor's side.
+
+// maxDisks keeps the health report small. One disk is enough for a successor to wait.
+const maxDisks = 16
+
+// sharedDisks tells the disks of an ownership from those of the machine. A disk is named by its mount point,
+// and the keys are the names of groups.
+type sharedDisks struct {
+	mu sync.Mutex
+	// own were mounted before the group's master hook began. After a migration in place there are none.
+	own map[string][]string
+	// last are the other disks, as of the last look that this node took as the owner.
+	last map[string][]string
+	// owed has the groups for which no successor has heard yet that those disks are free.
+	owed    map[string]bool
+	failing bool // the last look
+
+	reported atomic.Pointer[map[string][]string]
+}
+
+func newSharedDisks() *sharedDisks {
+	d := &sharedDisks{own: make(map[string][]string), last: make(map[string][]string), owed: make(map[string]bool)}
+	d.reported.Store(new(map[string][]string))
+	return d
+}
+
+func without(all, some []string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(point string) bool { return slices.Contains(some, point) })
+}
+
+// beginOwnership takes the disks that are mounted just before the master hook.
+func (d *sharedDisks) beginOwnership(group string, mounted []string, before hook.Release) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch before {
+	case hook.Released:
+		d.own[group] = mounted
+	case hook.Doubtful: // an unmount may have failed
+		d.own[group] = without(mounted, d.last[group])
+	case hook.Pending:
+	}
+}
+
+// among returns the mounted disks that go with a group.
+func (d *sharedDisks) among(mounted []string, group string, owning bool) []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	points := without(mounted, d.own[group])
+	points = points[:min(len(points), maxDisks)]
+	if owning {
+		d.last[group], d.owed[group] = points, len(points) > 0
+	}
+	return points
+}
+
+func (d *sharedDisks) lastOf(group string) []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.last[group]
+}
+
+func (d *sharedDisks) settle(group string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.owed, group)
+}
+
+func (d *sharedDisks) owesAnswer() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Contains(slices.Collect(maps.Values(d.owed)), true)
+}
+
+// mounted returns no disk if the mounts cannot be read, so that only hook_wait applies.
+func (o *Observers) mounted() []string {
+	points, err := o.Mounted()
+	o.disks.mu.Lock()
+	defer o.disks.mu.Unlock()
+	if err != nil && !o.disks.failing {
+		o.Log.Warn("cannot tell whether a shared disk is mounted", "error", err)
+	}
+	o.disks.failing = err != nil
+	return points
+}
+
+// canRelease reports whether a hook of some instances could unmount a disk.
+func canRelease(file *config.Config, instances []*config.Instance) bool {
+	return slices.ContainsFunc(instances, func(in *config.Instance) bool { return slices.ContainsFunc(file.HooksOf(in), hook.CanRelease) })
+}
+
+// Disks returns the mount points of the shared disks that this node holds, by the name of the group. It never blocks.
+func (o *Observers) Disks() map[string][]string { return *o.disks.reported.Load() }
+
+// WatchDisks keeps Disks up to date. A successor must know of them before this node falls silent.
+func (o *Observers) WatchDisks(ctx context.Context) {
+	for wait.Sleep(ctx, wait.UntilAligned(time.Second)) == nil {
+		if now := o.lookAtDisks(); !reflect.DeepEqual(now, o.Disks()) {
+			o.disks.reported.Store(&now)
+			o.Inputs.Notify()
+		}
+	}
+}
+
+func (o *Observers) lookAtDisks() (all map[string][]string) {
+	file := o.File()
+	for _, r := range o.Runners.All() {
+		name, owning := o.Node.GroupName(r.ID), r.Owner.View().Owning
+		if holds := owning || o.Hooks.Releasing(name); !holds || !canRelease(file, file.Instances) {
+			continue
+		}
+		points := o.disks.among(o.mounted(), name, owning)
+		if len(points) == 0 || !canRelease(file, o.filedIn(o.Node.State(), name)) {
+			continue
+		}
+		if all == nil {
+			all = make(map[string][]string)
+		}
+		all[name] = points
+	}
+	return all
+}
+
+// heldDisks answers a successor: which disks of a group may this node's hooks still unmount?
+func (o *Observers) heldDisks(name string) (points []string) {
+	if file := o.File(); o.Hooks.Release(name) == hook.Pending && canRelease(file, file.Instances) {
+		points = o.disks.among(o.mounted(), name, false)
+	}
+	if len(points) == 0 {
+		o.disks.settle(name)
+	}
+	return points
+}
+
+// AwaitLastAnswer lets a successor hear that notify_stop has unmounted the disks. It would otherwise take the end
+// of this daemon for a crash, and wait on.
+func (o *Observers) AwaitLastAnswer() {
+	if !o.disks.owesAnswer() {
+		return
+	}
+	for began := time.Now(); o.disks.owesAnswer() && time.Since(began) < stopbudget.LastAnswer-releasePoll; {
+		time.Sleep(releasePoll)
+	}
+	time.Sleep(releasePoll) // the answer is still on its way
+}

@@ -1,0 +1,107 @@
+package tiebreak_test
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/internal/testutil/daemontest"
+)
+
+const promotes, demotes = `notify_master "/bin/true promote"`, `notify_backup "/bin/true demote"`
+
+// A promotion records when the master hook last ran.
+type promotion struct{ at atomic.Pointer[time.Time] }
+
+func (p *promotion) Run(_ context.Context, c script.Command) script.Result {
+	if slices.Contains(c.Argv, "promote") {
+		p.at.Store(new(time.Now()))
+	}
+	return script.Result{Exited: true}
+}
+
+// withHooks is inCloud with simulated hooks. It passes those of b.
+func withHooks(t *testing.T, file string, test func(cloudPair, *promotion)) {
+	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+		w.Loopbacks = true
+		p, ofB := cloudPair{w, t, w.Add(file), w.Add(file)}, new(promotion)
+		p.a.RunHook, p.b.RunHook = new(promotion), ofB
+		p.a.Init()
+		p.a.Start()
+		w.AwaitVoters(p.a)
+		if err := p.b.Join(p.a, daemontest.JoinOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		p.b.Start()
+		w.AwaitVoters(p.a, p.b)
+		time.Sleep(5 * time.Second)
+		p.set(state.SetCommand{Cloud: new("aws")})
+		time.Sleep(20 * time.Second)
+		w.Cloud.Counts()
+		test(p, ofB)
+	})
+}
+
+func TestMasterHookWaitsForTheProviderOnlyAfterAStop(t *testing.T) {
+	const timeout, soon = 15 * time.Second, 1500 * time.Millisecond // that of AWS; the stop's own wait and the hand-over
+	stop, file := func(p cloudPair) { p.a.Terminate() }, daemontest.File(100, promotes, demotes)
+	for name, c := range map[string]struct {
+		file  string
+		event func(cloudPair)
+		waits time.Duration
+	}{
+		"a stop":               {file, stop, daemontest.CloudDelay},
+		"with notify_stop":     {daemontest.File(100, promotes, `notify_stop "/bin/true demote"`), stop, daemontest.CloudDelay},
+		"a slow provider":      {file, func(p cloudPair) { p.Cloud.SlowDown(time.Minute); stop(p) }, timeout},
+		"a longer timeout":     {"cloud aws {\n driver aws\n timeout 40\n}\n" + file, func(p cloudPair) { p.Cloud.SlowDown(18 * time.Second); stop(p) }, 18 * time.Second},
+		"hook_wait 0":          {"raft {\n hook_wait 0\n}\n" + file, stop, 0},
+		"a silenced old owner": {"cloud aws {\n driver aws\n fencing fast\n}\n" + file, stop, 0},
+		"a transfer":           {file, func(p cloudPair) { p.beginTransfer(p.a) }, 0},
+		"a power loss":         {daemontest.File(100, promotes), func(p cloudPair) { p.a.PowerOff() }, 1500 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHooks(t, c.file, func(p cloudPair, ofB *promotion) {
+				began := time.Now()
+				c.event(p)
+				time.Sleep(time.Minute + timeout)
+				at := ofB.at.Load()
+				if at == nil {
+					p.t.Fatal("the master hook has not run")
+				}
+				if took := at.Sub(began); took < c.waits-100*time.Millisecond || took > c.waits+soon {
+					p.t.Errorf("the master hook began after %v, want about %v", took, c.waits)
+				}
+			})
+		})
+	}
+}
+
+func TestCloudPairOutwaitsNoCrashOfADatabase(t *testing.T) {
+	for name, c := range map[string]struct {
+		service string
+		hooks   []string
+		moves   int
+	}{
+		"a database":             {"redis", []string{promotes, demotes}, 1},
+		"one script for both":    {"redis", []string{`notify "/bin/true"`}, 1},
+		"a proxy":                {"haproxy", []string{promotes, demotes}, 0},
+		"a hook that only mails": {"redis", []string{promotes}, 0},
+		"no hook":                {"redis", nil, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHooks(t, daemontest.File(100, c.hooks...), func(p cloudPair, _ *promotion) {
+				p.track(c.service)
+				p.a.Units.Kill(c.service)
+				for _, runs := range []bool{false, true} {
+					time.Sleep(30 * time.Millisecond)
+					p.a.Units.Set(c.service, runs)
+				}
+				p.ends(30*time.Second, p.Machines[c.moves], c.moves)
+			})
+		})
+	}
+}
