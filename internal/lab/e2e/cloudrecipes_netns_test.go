@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -42,21 +43,61 @@ func TestCloudCaseRedisKeepsAcknowledgedWrites(t *testing.T) {
 		},
 	}, byRaftvip)
 	for _, work := range []string{"systemctl restart raftvip", "raftvip transfer", "raftvip drain && raftvip undrain"} {
-		d.findRoles()
-		client.writeDuring(func() {
-			d.run(d.first, work)
-			d.awaitWhole()
-		})
-		stored, lost := get[string](t)(client.send("KEYS *")), 0
-		for _, key := range client.written {
-			if !strings.Contains(stored, key.name) {
-				lost++
-			}
-		}
-		if t.Logf("%s: %d of %d acknowledged writes are lost", work, lost, len(client.written)); lost > 0 {
+		if d.lostWrites(client, work) > 0 {
 			t.Fail()
 		}
-		client.written = nil
+	}
+}
+
+// lostWrites runs a command on the owner while the client writes.
+func (d *day) lostWrites(client *redisClient, work string) (lost int) {
+	d.findRoles()
+	client.writeDuring(func() {
+		d.run(d.first, work)
+		d.awaitWhole()
+	})
+	stored := get[string](d.t)(client.send("KEYS *"))
+	for _, key := range client.written {
+		if !strings.Contains(stored, key.name) {
+			lost++
+		}
+	}
+	d.t.Logf("%s: %d of %d acknowledged writes are lost", work, lost, len(client.written))
+	client.written = nil
+	return lost
+}
+
+// TestCloudCaseRedisWithDefaultFencing has a tracked Redis without persistence, which systemd restarts at once.
+func TestCloudCaseRedisWithDefaultFencing(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	binary(t)
+	t.Parallel()
+	var d day
+	client := new(redisClient)
+	d.site = newSite(t, recipe{
+		page: "docs/recipes/redis.md", service: "redis-server", network: d.connectToCloud, redundant: redisReplicates,
+		client: func(s *site) appClient {
+			for _, m := range s.pair {
+				must(t, d.cloud.Equip(m, binary(t)))
+			}
+			client.host = s.lab.Client(0)
+			return client
+		},
+		edit: func(_ *site, command string) string {
+			// The last two changes are for the page's test: lb1 reaches itself at the address, and no check repeats its hook.
+			return strings.NewReplacer("cat >"+ownFile, "cat >>"+ownFile, "192.0.2.10/24", "192.0.2.10 --cloud aws --service redis-server",
+				"repl-diskless-sync-delay 0", `save ""`, "ExecStartPre=+/bin/sleep 3", "Restart=always", "    track_script {\n        alive\n    }\n", "",
+				"-h 192.0.2.10 set", "-h 192.0.2.12 set", "systemctl start redis-server", "systemctl start redis-server && redis-admin replicaof 192.0.2.12 6379").Replace(command)
+		},
+	}, byRaftvip)
+	// A replica's dump.rdb would be old data to return with.
+	const crash = "rm -f /var/lib/redis/dump.rdb && kill -9 $(systemctl show -P MainPID redis-server) && sleep 12"
+	for _, work := range []string{"systemctl stop raftvip && sleep 2 && systemctl start raftvip", crash} {
+		time.Sleep(service.NewFor) // a service that crashes sooner is in a loop
+		// Redis replicates asynchronously, so the write of the last moment can be lost.
+		if d.lostWrites(client, work) > 1 {
+			t.Fail()
+		}
 	}
 }
 

@@ -11,18 +11,21 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// TestRecipeDisk gives each machine its own loop device on one file, so that they share no mount.
+// attachDisk gives each machine its own loop device on one file in dir, so that they share no mount.
+func (f *fleet) attachDisk(m *netlab.Machine, dir string) {
+	t := f.t
+	loop := strings.TrimSpace(get[string](t)(shell(f.ctx, dir, "truncate -s 64M disk && losetup --find --show disk")))
+	t.Cleanup(func() { get[string](t)(shell(context.Background(), dir, "losetup --detach "+loop)) })
+	f.run(m, "mknod /dev/shared b "+get[string](t)(shell(f.ctx, dir, "stat -c '0x%t 0x%T' "+loop)))
+	// Without udev, systemd must not wait for the device. A read-only /sys tells it so.
+	f.run(m, "mount -o remount,bind,ro /sys && systemctl daemon-reexec")
+}
+
 func TestRecipeDisk(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	f, lb1, lb2 := newPairFleet(t)
 	dir := t.TempDir()
-	attach := func(m *netlab.Machine) {
-		loop := strings.TrimSpace(get[string](t)(shell(f.ctx, dir, "truncate -s 64M disk && losetup --find --show disk")))
-		t.Cleanup(func() { get[string](t)(shell(context.Background(), dir, "losetup --detach "+loop)) })
-		f.run(m, "mknod /dev/shared b "+get[string](t)(shell(f.ctx, dir, "stat -c '0x%t 0x%T' "+loop)))
-		// Without udev, systemd must not wait for the device. A read-only /sys tells it so.
-		f.run(m, "mount -o remount,bind,ro /sys && systemctl daemon-reexec")
-	}
+	attach := func(m *netlab.Machine) { f.attachDisk(m, dir) }
 	attach(lb1)
 	attach(lb2)
 	g := f.guide("docs/recipes/disk.md")
