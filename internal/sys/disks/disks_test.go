@@ -5,8 +5,9 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
-	"testing/synctest"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 const (
@@ -73,7 +74,7 @@ func TestMounted(t *testing.T) {
 }
 
 func TestMountedFollowsChanges(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		root := machine(rootDisk, "", "")
 		table := Table{Root: root}
 		want := func(when string, points ...string) {
