@@ -18,6 +18,7 @@ func (d *Daemon) openServices() {
 	d.services = service.New(service.Config{
 		Manager: d.env.Units, Sockets: d.env.Sockets, File: d.file, Cluster: d.node,
 		IsVirtual: d.isVirtual, Owning: d.ownsAddresses, BoundElsewhere: d.boundElsewhere, Changed: &d.inputs, Log: d.log,
+		Returned: d.observers.ServiceReturned,
 	})
 	d.file.Applied.Subscribe(d.services)
 	d.runners.ClusterChanged.Subscribe(d.services)

@@ -34,3 +34,11 @@ func (o *Observers) awaitProvider(ctx context.Context, t takeover, instances []s
 		}
 	}
 }
+
+// ServiceReturned demotes a database that was down when notify_backup ran. It returns as a primary, and confirms
+// writes while a provider still delivers to this machine. It does not block.
+func (o *Observers) ServiceReturned() {
+	if slices.ContainsFunc(o.Announcers.Status(), func(a api.Announcer) bool { return a.ByProvider }) {
+		o.Hooks.RepeatFailedBackup()
+	}
+}

@@ -2,12 +2,14 @@ package tiebreak_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/daemon/reporting"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/testutil/daemontest"
 )
@@ -26,10 +28,14 @@ func (p *promotion) Run(_ context.Context, c script.Command) script.Result {
 
 // withHooks is inCloud with simulated hooks. It passes those of b.
 func withHooks(t *testing.T, file string, test func(cloudPair, *promotion)) {
+	withHooksOfBoth(t, file, new(promotion), test)
+}
+
+func withHooksOfBoth(t *testing.T, file string, ofA reporting.HookRunner, test func(cloudPair, *promotion)) {
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		w.Loopbacks = true
 		p, ofB := cloudPair{w, t, w.Add(file), w.Add(file)}, new(promotion)
-		p.a.RunHook, p.b.RunHook = new(promotion), ofB
+		p.a.RunHook, p.b.RunHook = ofA, ofB
 		p.a.Init()
 		p.a.Start()
 		w.AwaitVoters(p.a)
@@ -101,6 +107,49 @@ func TestCloudPairOutwaitsNoCrashOfADatabase(t *testing.T) {
 					p.a.Units.Set(c.service, runs)
 				}
 				p.ends(30*time.Second, p.Machines[c.moves], c.moves)
+			})
+		})
+	}
+}
+
+// A demotion is a backup hook that fails with a status while the database is down.
+type demotion struct {
+	status, runs atomic.Int32
+	succeeded    atomic.Bool
+}
+
+func (d *demotion) Run(_ context.Context, c script.Command) script.Result {
+	if !slices.Contains(c.Argv, "demote") {
+		return script.Result{Exited: true}
+	}
+	status := int(d.status.Load())
+	d.runs.Add(1)
+	d.succeeded.Store(status == 0)
+	return script.Result{Exited: true, Status: status}
+}
+
+func TestCloudPairDemotesADatabaseWhenItReturns(t *testing.T) {
+	for _, c := range []struct{ whileDown, whileUp, runs int32 }{{1, 0, 2}, {75, 0, -1}, {0, 0, 1}, {1, 1, 2}} {
+		t.Run(fmt.Sprintf("status %d and then %d", c.whileDown, c.whileUp), func(t *testing.T) {
+			hook := new(demotion)
+			withHooksOfBoth(t, daemontest.File(100, promotes, demotes), hook, func(p cloudPair, _ *promotion) {
+				p.track("redis")
+				hook.runs.Store(0)
+				for range 2 { // the second crash is that of a standby
+					hook.status.Store(c.whileDown)
+					p.a.Units.Kill("redis")
+					p.a.Units.Set("redis", false)
+					time.Sleep(300 * time.Millisecond)
+					hook.status.Store(c.whileUp)
+					p.a.Units.Set("redis", true)
+					time.Sleep(50 * time.Millisecond)
+					if got, want := hook.succeeded.Load(), c.whileUp == 0; got != want {
+						p.t.Errorf("the database is demoted: %t, want %t", got, want)
+					}
+				}
+				if runs := hook.runs.Load(); c.runs >= 0 && runs != c.runs {
+					p.t.Errorf("the backup hook ran %d times, want %d", runs, c.runs)
+				}
 			})
 		})
 	}

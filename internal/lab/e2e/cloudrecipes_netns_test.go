@@ -52,6 +52,7 @@ func TestCloudCaseRedisKeepsAcknowledgedWrites(t *testing.T) {
 // lostWrites runs a command on the owner while the client writes.
 func (d *day) lostWrites(client *redisClient, work string) (lost int) {
 	d.findRoles()
+	client.written = nil
 	client.writeDuring(func() {
 		d.run(d.first, work)
 		d.awaitWhole()
@@ -63,7 +64,6 @@ func (d *day) lostWrites(client *redisClient, work string) (lost int) {
 		}
 	}
 	d.t.Logf("%s: %d of %d acknowledged writes are lost", work, lost, len(client.written))
-	client.written = nil
 	return lost
 }
 
@@ -92,13 +92,15 @@ func TestCloudCaseRedisWithDefaultFencing(t *testing.T) {
 	}, byRaftvip)
 	// A replica's dump.rdb would be old data to return with.
 	const crash = "rm -f /var/lib/redis/dump.rdb && kill -9 $(systemctl show -P MainPID redis-server) && sleep 12"
-	for _, work := range []string{"systemctl stop raftvip && sleep 2 && systemctl start raftvip", crash} {
-		time.Sleep(service.NewFor) // a service that crashes sooner is in a loop
-		// Redis replicates asynchronously, so the write of the last moment can be lost.
-		if d.lostWrites(client, work) > 1 {
-			t.Fail()
-		}
+	time.Sleep(service.NewFor) // until then, a new service ranks lower
+	// Redis replicates asynchronously, so the write of the last moment can be lost.
+	if d.lostWrites(client, "systemctl stop raftvip && sleep 2 && systemctl start raftvip") > 1 {
+		t.Fail()
 	}
+	time.Sleep(service.NewFor) // a service that crashes sooner is in a loop
+	d.lostWrites(client, crash)
+	// The returning Redis is a primary until notify_backup has run, so its writes of that moment are excused too.
+	must(t, client.findLostKeys())
 }
 
 // serveRegister runs a store on the first client, and adds it to the machines' files as exec:lab.

@@ -66,7 +66,9 @@ type Config struct {
 	BoundElsewhere func() []Bound
 	// Changed is notified when a state or a port has changed.
 	Changed *wait.Signal
-	Log     *slog.Logger
+	// Returned, if not nil, is called when a service that was down is up. It must neither block nor call the Tracker.
+	Returned func()
+	Log      *slog.Logger
 }
 
 // A Tracker knows the state of this node's tracked services.
@@ -182,6 +184,9 @@ func (t *Tracker) update(name string, change func(*tracked)) tracked {
 	if s.shown != before.shown {
 		t.Changed.Notify()
 		t.logChange(before.shown, s.shown)
+	}
+	if returned := before.shown.State == api.ServiceDown && s.shown.State == api.ServiceUp; returned && t.Returned != nil {
+		t.Returned()
 	}
 	return *s
 }
