@@ -17,8 +17,9 @@ import (
 )
 
 func statusCommand(g *globals) *cobra.Command {
-	var watch, plugin, allowMaintenance, verbose bool
+	var watch, plugin, allowMaintenance, allowIneligible, verbose bool
 	var only string
+	var limit time.Duration
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "Show the cluster, which node owns the addresses, and why",
@@ -28,7 +29,11 @@ The first line is the verdict: who serves, and why. For monitoring, --check prin
 that line, and exits like a Nagios plugin: 0 healthy, 1 degraded, 2 outage, 3 unknown.
 With --allow-maintenance, it also exits with 0 while a drain of under four hours explains every problem.
 
-Without --check, the first exit code that applies is returned:
+With --wait, it returns when another node may be restarted: this node votes and can own,
+and the cluster can spare a voter or has all of them. It exits with 0, or with 1 when
+the time has run out. Run it on the node that you have restarted.
+
+Otherwise, the first exit code that applies is returned:
 
   4  this node knows no Raft leader, and does not serve in place of its peer
   5  no node owns the addresses
@@ -43,14 +48,29 @@ Without --check, the first exit code that applies is returned:
   0  the owner serves all addresses, and no other machine does`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if watch && plugin {
+			waits := cmd.Flags().Changed("wait")
+			switch {
+			case watch && plugin:
 				return usageError{errors.New("--check and --watch cannot be combined")}
-			}
-			if allowMaintenance && !plugin {
+			case waits && (watch || plugin):
+				return usageError{errors.New("--wait cannot be combined with --check or --watch")}
+			case waits && limit <= 0:
+				return usageError{errors.New("--wait needs a time above zero, such as 2m")}
+			case allowMaintenance && !plugin:
 				return usageError{errors.New("--allow-maintenance needs --check")}
-			}
-			if watch {
+			case allowIneligible && !waits:
+				return usageError{errors.New("--allow-ineligible needs --wait")}
+			case watch:
 				return watcher{g.client(), only, g.json, verbose}.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+			case waits:
+				st, err := awaitReady(cmd, g, limit, allowIneligible)
+				if err == nil {
+					err = judge(&st, only, g.json)
+				}
+				if err != nil {
+					return err
+				}
+				return printStatus(cmd.OutOrStdout(), st, g.json, verbose)
 			}
 			st, err := askStatus(cmd, g, only)
 			if plugin {
@@ -69,6 +89,8 @@ Without --check, the first exit code that applies is returned:
 	c.Flags().BoolVar(&watch, "watch", false, "show a live view with the latest moves; in a pipe or with --json, print the status every second")
 	c.Flags().BoolVar(&plugin, "check", false, "print one line and exit with 0, 1, 2 or 3, as a monitoring plugin does")
 	c.Flags().BoolVar(&allowMaintenance, "allow-maintenance", false, "with --check, exit with 0 while clients are served and a drain of under four hours explains every problem")
+	c.Flags().DurationVar(&limit, "wait", 0, "wait at most this long until another node may be restarted")
+	c.Flags().BoolVar(&allowIneligible, "allow-ineligible", false, "with --wait, accept that this node is drained or fails a check")
 	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "also show each address, the whole reason of the last move, the promise of a pair, the hooks, the guard and the configuration file")
 	groupFlag(c, &only)
 	return c

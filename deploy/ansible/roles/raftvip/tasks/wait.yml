@@ -1,6 +1,7 @@
 # The exit code of status is about the whole cluster, so the task reads this node's own entry.
 # "failed_when: false" would not do: it also hides that the retries have run out.
-- name: Wait until the node votes, and is eligible if it was before
+# "status --wait" would ask too much: a reload needs no spare voter.
+- name: Wait until the node votes
   ansible.builtin.shell: raftvip status --json || true
   register: raftvip_status
   vars:
@@ -9,7 +10,6 @@
   until:
     - member.role | default('') in ['voter', 'witness']
     - member.alive and status.cluster.leader != ''
-    - member.eligible or not raftvip_was_eligible | default(false)
   retries: "{{ raftvip_retries }}"
   delay: 1
   changed_when: false
