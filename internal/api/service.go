@@ -39,9 +39,11 @@ const (
 	ServiceHung      ServiceCause = "hung"
 	ServiceRestarted ServiceCause = "restarted"
 	ServiceStopped   ServiceCause = "stopped"
-	ServiceShutDown  ServiceCause = "shutdown"
-	ServiceStarting  ServiceCause = "starting"
-	ServiceAbsent    ServiceCause = "absent"
+	// ServiceEnded may be a stop or a failure. systemd does not say which.
+	ServiceEnded    ServiceCause = "ended"
+	ServiceShutDown ServiceCause = "shutdown"
+	ServiceStarting ServiceCause = "starting"
+	ServiceAbsent   ServiceCause = "absent"
 	// ServiceFailed is the cause of a URL.
 	ServiceFailed ServiceCause = "failed"
 )
@@ -75,8 +77,8 @@ type Service struct {
 	Presumed bool `json:"-"`
 	// Starting is set while systemd starts a service that is down, whatever its Cause. Only the node itself knows it.
 	Starting bool `json:"-"`
-	// Cause is why the service is down, or why a new one was: "crashed", "hung", "restarted", "stopped", "shutdown",
-	// "starting", "absent" or, for a URL, "failed". Detail says how a URL has failed.
+	// Cause is why the service is down, or why a new one was: "crashed", "hung", "restarted", "stopped", "ended",
+	// "shutdown", "starting", "absent" or, for a URL, "failed". Detail says how a URL has failed.
 	Cause  ServiceCause `json:"cause,omitempty"`
 	Detail string       `json:"detail,omitempty"`
 	// Unbound is an address on which the service has failed to listen, because the node lacks it and ip_nonlocal_bind is off.

@@ -118,7 +118,7 @@ func (j *judge) judgeStayingBackup(v api.VirtualRouter) {
 // would run it on both machines.
 func (j *judge) besideMasterHook(node string, s api.Service, fix hint.Hint) hint.Hint {
 	hasHook := slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.HasMasterHook })
-	startsUnit := !s.IsCheck() && (s.Cause == "" || s.Cause == api.ServiceStopped || s.Cause == api.ServiceCrashed)
+	startsUnit := !s.IsCheck() && slices.Contains([]api.ServiceCause{"", api.ServiceStopped, api.ServiceEnded, api.ServiceCrashed}, s.Cause)
 	if !hasHook || !startsUnit {
 		return fix
 	}

@@ -193,10 +193,22 @@ func (t *tracked) judge(now time.Time) {
 	if t.err != nil {
 		s.Error = t.err.Error()
 	}
-	// The start that follows a crash or a restart does not explain it.
-	if cause := t.cause(); s.Cause == "" || cause != "" && cause != api.ServiceStarting {
+	if cause := t.cause(); replaces(cause, s.Cause) {
 		s.Cause = cause
 	}
+}
+
+// replaces reports whether a later cause explains more than a known one.
+func replaces(later, known api.ServiceCause) bool {
+	switch later {
+	case "", api.ServiceStarting: // the start that follows a crash or a restart does not explain it
+		return known == ""
+	case api.ServiceEnded: // only an early answer has the job of a stop
+		return known != api.ServiceStopped
+	case api.ServiceStopped:
+		return known != api.ServiceEnded
+	}
+	return true
 }
 
 func (t *tracked) cause() api.ServiceCause {

@@ -94,6 +94,8 @@ func (u Unit) cause() api.ServiceCause {
 		return api.ServiceStarting
 	case u.settledUp():
 		return ""
+	case u.Job == "" && (u.Result == "timeout" || u.ActiveState == "deactivating"):
+		return api.ServiceEnded // by itself, by RuntimeMaxSec, or by a stop whose job has ended
 	}
 	return api.ServiceStopped
 }
