@@ -310,8 +310,12 @@ func (srv *Server) dialMember(ctx context.Context, n state.NodeRecord) doctor.Di
 	bounded, cancel := context.WithTimeout(ctx, doctorDial)
 	defer cancel()
 	for _, took := range []*time.Duration{&out.Connected, &out.RTT} { // the first request also connects
-		start := time.Now()
-		if err := caller.Call(bounded, n.Address, api.PathDoctorTime, struct{}{}, new(api.DoctorTime)); err != nil {
+		var start time.Time
+		err := retryUntilKnown(bounded, func() error {
+			start = time.Now()
+			return caller.Call(bounded, n.Address, api.PathDoctorTime, struct{}{}, new(api.DoctorTime))
+		})
+		if err != nil {
 			out.Error, out.Cause = dialError(err, n.Address, doctorDial), causeOf(ctx, srv.Host, err, n.Address)
 			return out
 		}

@@ -408,12 +408,6 @@ func lookAround(y *year) string {
 	run(y.t, by, "history")
 	run(y.t, by, "node", "list")
 	r := get[Result](y.t)(by.Run(y.t.Context(), "doctor"))
-	// A node that has just restarted can lack the commit index for a second (docs/known-issues.md).
-	// doctor takes longer than that, so its second run must pass.
-	if strings.Contains(r.Stdout, "does not know node") {
-		y.t.Logf("excused once: doctor on %s has met a node that does not know all members yet", by.Name)
-		r = get[Result](y.t)(by.Run(y.t.Context(), "doctor"))
-	}
 	if all := len(y.stopped()) == 0 && len(y.m.fit()) > 0; r.Code != 0 && all {
 		y.t.Errorf("doctor on %s: %v", by.Name, r)
 	}
