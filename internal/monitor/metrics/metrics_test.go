@@ -85,6 +85,7 @@ func TestMovesCountOnce(t *testing.T) {
 	h := Handler(source(&api.Status{Standalone: true}, moves))
 	var out string
 	for range 3 {
+		moves[0].Seq++ // as when a stand-in's entry is committed after others
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 		out = w.Body.String()

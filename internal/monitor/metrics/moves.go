@@ -15,8 +15,15 @@ type moves struct {
 	takeovers *prometheus.CounterVec
 	gaps      *prometheus.HistogramVec
 
-	mu   sync.Mutex
-	seen map[string]uint64 // by group: the newest entry that is counted
+	mu      sync.Mutex
+	seen    map[string]uint64 // by group: the highest number of an entry
+	counted map[takeover]bool
+}
+
+// A takeover identifies a move. Its number cannot, because a stand-in's move is listed before it has its final one.
+type takeover struct {
+	group, to string
+	at        time.Time
 }
 
 func newMoves() *moves {
@@ -37,10 +44,14 @@ func newMoves() *moves {
 func (c *moves) collect(out chan<- prometheus.Metric, put putter, history func() []api.Move, started time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	newest := make(map[string]uint64)
+	newest, counted := make(map[string]uint64), make(map[takeover]bool)
 	for _, m := range history() {
 		newest[m.Group] = max(newest[m.Group], m.Seq)
-		if m.Seq <= c.seen[m.Group] || m.Loss || m.To == "" || m.At.Before(started) {
+		if m.Loss || m.To == "" || m.At.Before(started) {
+			continue
+		}
+		id := takeover{m.Group, m.To, m.At.UTC().Round(0)}
+		if counted[id] = true; c.counted[id] {
 			continue
 		}
 		why := cause.Of(m.Reason)
@@ -55,7 +66,7 @@ func (c *moves) collect(out chan<- prometheus.Metric, put putter, history func()
 			c.gaps.DeletePartialMatch(prometheus.Labels{"group": group})
 		}
 	}
-	c.seen = newest
+	c.seen, c.counted = newest, counted
 	for group, seq := range newest {
 		put(groupMoves, float64(seq), group)
 		// increase() misses the first move unless its series was there before, with 0.
