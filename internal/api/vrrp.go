@@ -26,6 +26,8 @@ type VirtualRouter struct {
 	Inherited bool `json:"-"`
 	// MasterDown is the longest silence of LastMaster before this node takes over. It is for the history.
 	MasterDown time.Duration `json:"-"`
+	// Replaced is when this master last heard LastMaster, as boottime.Now, if that was before its takeover. It is for the history.
+	Replaced time.Duration `json:"-"`
 	// Preempting is set while LastMaster still serves with a lower priority, which a backup does not take for its Master.
 	Preempting bool `json:"-"`
 	// LastMasterLost is set if this node took over because LastMaster fell silent or resigned.

@@ -43,6 +43,9 @@ func (p *virtualRouter) status(names map[netip.Addr]string) api.VirtualRouter {
 		if o := peer.heard; o.Addr.IsValid() && names[o.Addr] == "" {
 			v.LastMaster, v.LastMasterLost = describeMaster(&o, names), peer.lost
 			v.LastMasterBest = int(peer.best)
+			if st.State == vrrpcompat.Master && o.HeardAt <= st.Since {
+				v.Replaced = o.HeardAt
+			}
 			v.Preempting = st.State == vrrpcompat.Backup && o.Priority < st.Priority && boottime.Now()-o.HeardAt < 2*o.Interval
 			v.MasterDown = time.Duration(p.settings.machine.DownTimerAdverts)*o.Interval + time.Duration(256-v.Priority)*o.Interval/256
 		}

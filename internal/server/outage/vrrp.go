@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/policy/cause"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // This file records the moves between the cluster and the VRRP routers outside it.
@@ -95,6 +96,35 @@ func vrrpMove(s *state.State, group, self string, routers []api.VirtualRouter) (
 	return state.Move{Group: group, Term: last.Term, From: from, To: to, Loss: true, Gap: gap, Reason: cause.VRRP.Text() + strings.Join(clauses, "; ")}, true
 }
 
+// missedMaster returns the entry of a router that was master only between two looks of the leader, and that the leader
+// has replaced since. now is as boottime.Now, and wall is the same instant.
+func missedMaster(s *state.State, group string, routers []api.VirtualRouter, now time.Duration, wall time.Time) (state.Move, bool) {
+	for _, v := range routers {
+		age := now - v.Replaced
+		justReplaced := v.Replaced > 0 && age <= v.MasterDown+outageSlack
+		if !justReplaced || !v.Up || v.Inherited {
+			continue
+		}
+		at := wall.Add(-age)
+		var owner, masters state.Move
+		for _, m := range s.Moves {
+			switch {
+			case m.Group != group:
+			case IsVRRP(m):
+				masters = m
+			case !m.Loss && m.At.Before(at):
+				owner = m
+			}
+		}
+		if _, isMember := s.NodeByName(masters.To); masters.At.Before(at) && (isMember || masters.To == "") {
+			other := mastership{master: v.LastMaster.Address.String(), instance: v.Instance, priority: v.LastMasterBest}
+			reason := cause.VRRP.Text() + other.String()
+			return state.Move{Group: group, Term: owner.Term, From: cmp.Or(owner.To, owner.From), To: other.master, At: at, Loss: true, Reason: reason}, true
+		}
+	}
+	return state.Move{}, false
+}
+
 // lastMasters returns who serves according to the last such entry, or "".
 func lastMasters(s *state.State, group string) string {
 	for _, m := range slices.Backward(s.Moves) {
@@ -117,7 +147,11 @@ func (r *recorder) followVRRP(ctx context.Context, t Group) bool {
 		return false
 	}
 	routers := slices.DeleteFunc(r.Routers(), func(v api.VirtualRouter) bool { return !hybrid[v.Instance] })
-	if m, moved := vrrpMove(t.State, t.Name, r.Cluster().Nodes[r.Self].Name, routers); moved {
+	m, moved := missedMaster(t.State, t.Name, routers, boottime.Now(), time.Now())
+	if !moved {
+		m, moved = vrrpMove(t.State, t.Name, r.Cluster().Nodes[r.Self].Name, routers)
+	}
+	if moved {
 		r.write(ctx, t, state.Command{Move: &m})
 	}
 	return true
