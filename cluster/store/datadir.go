@@ -346,6 +346,20 @@ func (d *DataDir) LastConfig(into any) error {
 // WriteLastConfig stores the value that LastConfig decodes.
 func (d *DataDir) WriteLastConfig(c any) error { return d.write(configFile, c) }
 
+// backlogFile exists only while this node has entries that the cluster's history lacks.
+const backlogFile = "history.json"
+
+// Backlog decodes what WriteBacklog has stored. The error is fs.ErrNotExist if there is nothing.
+func (d *DataDir) Backlog(into any) error { return d.read(backlogFile, into) }
+
+// WriteBacklog stores the entries that the history lacks. nil removes them.
+func (d *DataDir) WriteBacklog(entries any) error {
+	if entries == nil {
+		return os.Remove(d.file(backlogFile))
+	}
+	return d.write(backlogFile, entries)
+}
+
 // WriteCache stores the cache. Only the first call in a directory needs free space.
 func (d *DataDir) WriteCache(c Cache) error {
 	b, err := json.MarshalIndent(c, "", "  ")

@@ -445,6 +445,7 @@ type Checked struct {
 
 // Move is one entry of the ownership history.
 type Move struct {
+	// Seq can be 0, and can change, until the cluster has recorded the entry. It follows the order of recording, and not At.
 	Seq    uint64    `json:"seq"`
 	At     time.Time `json:"at"`
 	Group  string    `json:"group"`

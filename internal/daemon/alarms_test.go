@@ -132,7 +132,7 @@ func TestHistoryCountsAnOutageOnce(t *testing.T) {
 }
 
 // The next owner writes the entry, and as a standby it gets the owner's report once a second.
-func TestOutageInTheHistoryBeginsAtMostASecondLate(t *testing.T) {
+func TestOutageInTheHistoryBeginsWithTheFailure(t *testing.T) {
 	for _, phase := range testutil.Sample(0, 400*time.Millisecond, 800*time.Millisecond) {
 		withServedPair(t, nil, func(t *testing.T, p servedPair) {
 			p.second.Units.Set(haproxy, false)
@@ -143,12 +143,12 @@ func TestOutageInTheHistoryBeginsAtMostASecondLate(t *testing.T) {
 			p.second.Units.Set(haproxy, true)
 			p.after(15*time.Second, p.second, "degraded")
 			history := daemontest.Must[[]api.Move](p.second, api.PathHistory, struct{}{})
-			i := slices.IndexFunc(history, func(m api.Move) bool { return m.Outage && !m.At.Before(failed) })
+			i := slices.IndexFunc(history, func(m api.Move) bool { return m.Outage && m.At.After(failed.Add(-time.Second)) })
 			if i < 0 {
 				t.Fatalf("the history lacks the outage: %+v", history)
 			}
-			if late := history[i].At.Sub(failed); late > time.Second {
-				t.Errorf("phase %v: the entry begins %v after the failure, want at most a second", phase, late)
+			if late := history[i].At.Sub(failed); late.Abs() > 50*time.Millisecond {
+				t.Errorf("phase %v: the entry begins %v after the failure", phase, late)
 			}
 		})
 	}

@@ -102,6 +102,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 func (d *Daemon) openRunners(listen string) {
 	parts := grouprunner.Parts{
 		Node: d.node, Checks: d.checks, Resolver: d.resolver, Describe: d.describe, Watchdog: d.watch, IsVirtual: d.isVirtual,
+		Backlog:    &d.member.Outages,
 		Claims:     func(group string) owner.Listener { return d.conflicts.Of(group) },
 		Loss:       func() owner.QuorumLoss { return d.member.Quorum.Loss(boottime.Now()) },
 		Announcers: d.observers.Announcers, Hooks: d.observers.Hooks.Activity, Inputs: &d.inputs, Snapshots: &d.snapshots,

@@ -34,6 +34,7 @@ type period struct {
 //	recorded  writeTakeover has built the history entry. A stand-in keeps the entry in standIn.unrecorded.
 //
 // recordTakeover makes both transitions. If a lapse interrupts them, recordInterrupted may make them when the node resumes.
+// Otherwise closePeriod makes them.
 //
 // Invariants:
 //   - recorded implies that upAt is set.
@@ -47,6 +48,22 @@ type periods struct {
 	upAt       time.Duration // when all addresses that can come up were up; 0 until then
 	recorded   bool          // the takeover has been written to the history
 	stopReason string        // why this node last stopped owning
+
+	start circumstances // when this node's own period began
+	entry state.Move    // its history entry, once recorded is set
+	// open is set until closePeriod. unserved means that a service was down at the takeover. unplugged is that of watchCarrier.
+	open, unserved, unplugged bool
+	backlog                   Backlog
+}
+
+// circumstances are the facts about a takeover that later events overwrite.
+type circumstances struct {
+	term       uint64
+	at         time.Time
+	state      *state.State
+	release    group.Release
+	releasedAt time.Duration
+	heard      [2]group.HeardLeader
 }
 
 // later returns the newer of t and o.
@@ -163,8 +180,8 @@ func (t takeover) summarize() summary {
 	recordedNoOwner := recorded && last.To == ""
 	leaseRegained := known && t.before.id == t.self && heard.Term <= t.before.term
 	anotherLedBefore := heard.NodeID != "" && heard.NodeID != t.self && heard.Term < t.term
-	// A node that has restarted has only the time of the release, by another machine's clock.
-	if released := recordedNoOwner && cause.Of(last.Reason) != cause.Other; released && !known {
+	// A node that has restarted has only the time of the release, by another machine's clock. It does not know what VRRP routers did since.
+	if released := recordedNoOwner && cause.Of(last.Reason) != cause.Other; released && !known && !speaksVRRP(t.state) {
 		a.gap = max(t.now.Sub(last.At), 0)
 	}
 	switch {
@@ -214,6 +231,10 @@ func (t takeover) summarize() summary {
 		a.reason = strings.TrimSuffix(back+"; "+a.reason, "; ")
 	}
 	return a
+}
+
+func speaksVRRP(s *state.State) bool {
+	return slices.ContainsFunc(s.Instances, func(in state.Instance) bool { return in.VRRP != "" })
 }
 
 // whyStandIn is the reason of a takeover without the peer. from is the previous owner, or "".

@@ -149,6 +149,21 @@ func TestStandInAfterItsOwnPauseStatesOnlyAnUpperBound(t *testing.T) {
 }
 
 // TestHistoryEntryExplainsAQuorumLoss: what is done before the quorum is back is named too.
+func TestRestartBesideVRRPRoutersStatesNoGap(t *testing.T) {
+	release := moved(8, "lb1", "")
+	release.At, release.Reason = time.Unix(100, 0), cause.Transfer.Text("lb1")
+	for _, c := range []struct {
+		instance state.Instance
+		want     time.Duration
+	}{{state.Instance{}, 17 * time.Second}, {state.Instance{VRRP: "hybrid"}, 0}} {
+		in := takeover{state: members(release), group: "default", self: "id1", term: 9, now: time.Unix(117, 0)}
+		in.state.Instances = []state.Instance{c.instance}
+		if got := in.summarize().gap; got != c.want {
+			t.Errorf("vrrp %q: a gap of %v, want %v", c.instance.VRRP, got, c.want)
+		}
+	}
+}
+
 func TestHistoryEntryExplainsAQuorumLoss(t *testing.T) {
 	got := takeover{
 		state: members(moved(7, "", "lb3")), group: "default", self: "id1", term: 9, took: time.Minute, arrived: time.Minute,

@@ -13,7 +13,7 @@ import (
 // leadership, and can outlast a term.
 //
 // A stand-in cannot commit a history entry. writeTakeover therefore stores the entry in unrecorded, and recordStandIn commits it
-// once this node leads and owns. becomeOwner discards the entry if a new period begins first.
+// once this node leads and owns. The Backlog has the entry too, in case the period ends first.
 //
 // Invariant: unrecorded is nil unless took is set.
 type standIn struct {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/group"
@@ -28,9 +27,11 @@ func (o *Owner) becomeOwner(term uint64, why string, addrs []vip.Address, schedu
 	o.standIn.crossed = o.state == owning && (o.standIn.crossed || o.periods.term != term)
 	if o.state != owning {
 		o.recordInterrupted()
+		o.closePeriod()
 		o.state = owning
 		o.periods.began, o.periods.previous = o.cfg.Now(), o.periods.latest
 		o.periods.upAt, o.periods.recorded = 0, false
+		o.periods.start, o.periods.open, o.periods.unplugged = o.circumstances(term), true, false
 		o.monitor.missed = nil
 		o.periods.latest = period{id: o.cfg.Members.Self().NodeID, term: term, last: o.cfg.Now()}
 		o.standIn.took, o.standIn.unrecorded = o.standIn.active, nil
@@ -54,6 +55,7 @@ func (o *Owner) checkAddresses(addrs []vip.Address, unannounced map[netip.Addr]s
 		return
 	}
 	o.monitor.check(o.cfg.Now(), o.state == owning, addrs, unannounced, o.cfg.Links(), o.cfg.Keeper)
+	o.watchCarrier()
 }
 
 // recordTakeover writes the history entry once each address is up or known to have failed.
@@ -95,9 +97,28 @@ func (o *Owner) recordInterrupted() {
 
 // writeTakeover writes the history entry of this node's own period.
 func (o *Owner) writeTakeover(term uint64, coverage policy.Coverage) {
-	o.periods.recorded = true
-	s := o.cfg.Members.State()
-	entry := o.explain(s, term)
+	move := o.entryOf(o.circumstances(term), coverage)
+	o.periods.recorded, o.periods.entry = true, move
+	o.periods.unserved = len(selfIn(o.candidates(o.cfg.Members.State())).Failures.Down()) > 0
+	if !o.standIn.took {
+		o.cfg.Record(move)
+		return
+	}
+	o.standIn.unrecorded = &move
+	if o.periods.backlog != nil {
+		o.periods.backlog.Add(move)
+	}
+}
+
+// circumstances returns those of a takeover in a term, as they are now.
+func (o *Owner) circumstances(term uint64) circumstances {
+	r, ago := o.cfg.Group.LastRelease()
+	return circumstances{term: term, at: time.Now(), state: o.cfg.Members.State(), release: r, releasedAt: o.cfg.Now() - ago, heard: o.cfg.Group.HeardLeaders()}
+}
+
+// entryOf builds the history entry of this node's own period.
+func (o *Owner) entryOf(c circumstances, coverage policy.Coverage) state.Move {
+	term, entry := c.term, o.explain(c)
 	if coverage.Missing > 0 {
 		entry.reason += fmt.Sprintf("; %d of %d addresses up; %s", coverage.Wanted-coverage.Missing, coverage.Wanted, coverage.Reason)
 		o.cfg.Log.Error("not all addresses are up", "term", term, "up", coverage.Wanted-coverage.Missing, "wanted", coverage.Wanted, "reason", coverage.Reason)
@@ -108,30 +129,30 @@ func (o *Owner) writeTakeover(term uint64, coverage policy.Coverage) {
 		}
 		entry.gap, entry.least = 0, 0
 	}
-	if slices.ContainsFunc(s.Instances, func(in state.Instance) bool { return in.VRRP != "" }) {
+	if speaksVRRP(c.state) {
 		entry.least = 0 // a VRRP router outside the cluster may have served meanwhile
 	}
-	move := state.Move{
-		Group: o.cfg.Name, Term: term, From: entry.from, To: o.cfg.Members.Self().Name,
+	return state.Move{
+		Group: o.cfg.Name, Term: term, From: entry.from, To: o.cfg.Members.Self().Name, At: c.at,
 		Reason: entry.reason, Gap: entry.gap, GapLeast: entry.least,
 	}
-	if o.standIn.took {
-		move.At = time.Now()
-		o.standIn.unrecorded = &move
-		return
-	}
-	o.cfg.Record(move)
 }
+
+// shortStay is the longest ownership in which a service is not expected to start and to stop again.
+const shortStay = 3 * time.Second
 
 // failingFor returns how long this node can have owned with the failure for which it gives up, or 0.
 func (o *Owner) failingFor(it *iteration) time.Duration {
+	stay := it.now - o.periods.began
 	switch {
 	case it.was != owning:
 		return unrecordedSilence(o.periods.latest, o.cfg.Members.Self().NodeID, o.cfg.Name, it)
+	case o.periods.unserved && stay < shortStay && cause.Of(it.decision.Reason).ByService():
+		return stay // even a service that was stopped on purpose has not served
 	case it.decision.LastWorked.IsZero():
 		return 0
 	}
-	return min(time.Since(it.decision.LastWorked), it.now-o.periods.began)
+	return min(time.Since(it.decision.LastWorked), stay)
 }
 
 // lastUp returns when the last address came up, or now if none has since began. The loop learns of
@@ -153,13 +174,11 @@ func lastUp(kept []vip.AddressStatus, began, now time.Duration) time.Duration {
 }
 
 // explain collects the facts for the history entry of this takeover.
-func (o *Owner) explain(s *state.State, term uint64) summary {
-	r, ago := o.cfg.Group.LastRelease()
-	now := o.cfg.Now()
+func (o *Owner) explain(c circumstances) summary {
 	t := takeover{
-		state: s, group: o.cfg.Name, self: o.cfg.Members.Self().NodeID, term: term, took: o.periods.began, arrived: o.periods.upAt,
-		before: o.periods.previous, stopped: o.periods.stopReason, release: r, releasedAt: now - ago, heard: o.cfg.Group.HeardLeaders(),
-		lease: lease.Length(s.Heartbeat.Counted()), standIn: o.standIn.took, now: time.Now(),
+		state: o.withBacklog(c.state), group: o.cfg.Name, self: o.cfg.Members.Self().NodeID, term: c.term, took: o.periods.began, arrived: o.periods.upAt,
+		before: o.periods.previous, stopped: o.periods.stopReason, release: c.release, releasedAt: c.releasedAt, heard: c.heard,
+		lease: lease.Length(c.state.Heartbeat.Counted()), standIn: o.standIn.took, now: c.at,
 	}
 	if o.cfg.Loss != nil {
 		t.loss = o.cfg.Loss()
@@ -185,4 +204,5 @@ func (o *Owner) becomeStandby(why string, failing time.Duration, addrs []vip.Add
 	}
 	o.cfg.Keeper.Set(vip.Wanted{Own: false, Addresses: addrs, Schedule: schedule})
 	o.cfg.Consent.Decide(false, anotherLeads(standing), nil)
+	o.closePeriod()
 }

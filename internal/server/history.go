@@ -44,17 +44,18 @@ func movesOf(t GroupView) []state.Move {
 }
 
 func (srv *Server) historyOf(t GroupView) (out []api.Move) {
-	for _, m := range movesOf(t) {
-		out = append(out, apiMove(srv.outages.WithDelays(m)))
-	}
-	for _, m := range srv.outages.Entries(t.Name, t.State().Moves) {
+	s := t.State()
+	for _, m := range slices.Concat(srv.Outages.Completed(t.Name, movesOf(t)), srv.Outages.Entries(t.Name, s.Moves)) {
 		out = append(out, apiMove(m))
 	}
 	out = outage.CountOnce(out)
+	speaksVRRP := slices.ContainsFunc(s.Instances, func(in state.Instance) bool { return in.VRRP != "" })
+	if mixed := speaksVRRP && slices.ContainsFunc(s.Instances, func(in state.Instance) bool { return in.VRRP == "" }); !mixed {
+		out = outage.WithoutIdleGaps(out, speaksVRRP)
+	}
 	if migrated := srv.File.Config().Stage != ""; !migrated {
 		return out
 	}
-	speaksVRRP := slices.ContainsFunc(t.State().Instances, func(in state.Instance) bool { return in.VRRP != "" })
 	return outage.WithoutIdleMoves(out, speaksVRRP)
 }
 

@@ -6,13 +6,14 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/server/outage"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // This file connects package outage to the node and to the other members.
 
 // RecordOutages keeps the history of the services until ctx ends.
 func (srv *Server) RecordOutages(ctx context.Context) {
-	srv.outages.Record(ctx, srv.outageSource(), srv.Log)
+	srv.Outages.Record(ctx, srv.outageSource(), srv.Log)
 }
 
 // pathOutage gives the leader of a group an outage.Offer.
@@ -32,8 +33,13 @@ func (srv *Server) outageSource() outage.Source {
 		for _, t := range srv.Daemon.Groups() {
 			standing := t.Group.Standing()
 			last, _ := (&state.State{Moves: movesOf(t)}).LastMove(t.Name)
+			awaits := func(m state.Move) bool {
+				view := t.Owner.View()
+				return view.Unrecorded != nil && view.Unrecorded.At.Equal(m.At) && view.Holds(boottime.Now())
+			}
 			all = append(all, outage.Group{
 				ID: t.ID, Name: t.Name, State: t.State(), Last: last, Leading: standing.Leading, StandIn: standing.StandIn, Leader: standing.LeaderID, Apply: t.Apply,
+				Awaits: awaits,
 			})
 		}
 		return all

@@ -295,7 +295,7 @@ func lossMove(s *state.State, group string, in api.LossRequest, own owner.Quorum
 	var before state.Move
 	for _, m := range s.Moves {
 		switch {
-		case m.Group != group, outage.Is(m), outage.IsVRRP(m), outage.IsOverlap(m):
+		case m.Group != group, outage.Is(m), outage.IsVRRP(m), outage.IsOverlap(m), outage.IsLate(m):
 		case m.Loss:
 			if m.At.After(in.At.Add(-lossSlack)) && m.At.Before(end) {
 				return state.Move{}, nil

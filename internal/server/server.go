@@ -105,6 +105,7 @@ type Config struct {
 		AddressFaults() []api.Trouble
 	}
 	Quorum    *QuorumWatch
+	Outages   *outage.Log
 	Resolver  *placement.Resolver
 	Links     *placement.Links
 	Conflicts *ConflictDetector
@@ -136,7 +137,6 @@ type Server struct {
 
 	changes  changeWatches
 	asking   leaderLimits
-	outages  outage.Log
 	drains   drainTimes
 	changing wait.Mutex // serialises requests that change or may silence the addresses
 	probing  sync.Mutex // one network probe at a time, to bound what a member can request

@@ -157,7 +157,7 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[stri
 	for _, m := range slices.Backward(movesOf(t)) {
 		if !m.Loss || outage.IsVRRP(m) {
 			if m.To != "" && m.To == seen.owner {
-				g.Takeover = new(apiMove(srv.outages.WithDelays(m)))
+				g.Takeover = new(apiMove(srv.Outages.WithNotes(m)))
 			}
 			break
 		}

@@ -157,6 +157,7 @@ func (s *Set) open(t *Runner) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.Owner, s.sorted = owner.New(c), nil
+	t.Owner.UseBacklog(s.Backlog)
 }
 
 // Run runs one runner for each group on this node. When ctx ends, each releases its addresses and
@@ -336,8 +337,16 @@ func (s *Set) writeHistory(ctx context.Context, t *Runner) {
 			if err != nil {
 				s.log.Warn("cannot write the history", append(entryOf(c), "error", err)...)
 			}
+			if err != nil && isTakeover(c) {
+				s.Backlog.Add(*c.Move)
+			}
 		}
 	}
+}
+
+// isTakeover leaves out the entry of an owner that has only kept serving, which has no time.
+func isTakeover(c state.Command) bool {
+	return c.Move != nil && c.Move.To != "" && !c.Move.At.IsZero()
 }
 
 // letWent reports whether an address set no longer has any of these addresses. An address that is

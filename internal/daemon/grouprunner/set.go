@@ -55,6 +55,8 @@ type Parts struct {
 	Hooks func(group string) policy.Hooks
 	// Describe adds the fields that belong to no group to this node's health report.
 	Describe func(*health.NodeReport)
+	// Backlog keeps the entries of the history that this node cannot commit.
+	Backlog owner.Backlog
 	// Loss is the last time without a majority of the voters.
 	Loss     func() owner.QuorumLoss
 	Watchdog Watchdog

@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/server/audit"
+	"github.com/raftvip/raftvip/internal/server/outage"
 )
 
 // A Member is one node of one cluster.
@@ -24,6 +25,8 @@ type Member struct {
 	// Peers has the routes for other members, and Control those for operators.
 	Peers, Control *http.ServeMux
 	Quorum         *server.QuorumWatch
+	// Outages has what this node knows, and the history lacks.
+	Outages outage.Log
 	// Address advertises another address when this host loses the present one.
 	Address *advertise.Follower
 
@@ -49,6 +52,9 @@ func Open(o cluster.Options, host advertise.Host, file func() *config.Config) (*
 		return nil, err
 	}
 	m.options = o
+	if !o.Identity.Witness {
+		m.Outages.Open(o.DataDir, o.Identity.NodeID, o.Log)
+	}
 	m.Address = advertise.NewFollower(advertise.Follower{
 		Node: m.Node, Host: host, File: file, Log: o.Log,
 		Virtual: func() []netip.Addr {
@@ -60,7 +66,7 @@ func Open(o cluster.Options, host advertise.Host, file func() *config.Config) (*
 
 // Serve builds the API server for the node, and registers its routes.
 func (m *Member) Serve(c server.Config) {
-	c.Node, c.Data, c.Quorum = m.Node, m.options.DataDir, m.Quorum
+	c.Node, c.Data, c.Quorum, c.Outages = m.Node, m.options.DataDir, m.Quorum, &m.Outages
 	m.Server = server.New(c)
 	m.Server.Routes(m.Peers, m.Control)
 }

@@ -16,7 +16,7 @@ const identity = "node.json"
 var named = []string{
 	identity, "secret", "raft", "cluster.json", "seed.json", "base.json", "config.json", "peers.json", "machine.json", "void.json",
 	"successor.json", "groups.json", "hooks.json", "addresses.json", "peer-addresses.json", "gateway-none", "doubts.json", "loopback.json",
-	"register_key", "register_key.pub", "register_known_hosts", left,
+	"history.json", "register_key", "register_key.pub", "register_known_hosts", left,
 }
 
 var (

@@ -9,6 +9,9 @@ func Brief(reason string) string {
 	if fateSaysMore := serviceAndNode != nil && len(facts.Services) == 1 && facts.Fate != ""; fateSaysMore {
 		return facts.Fate + " on " + serviceAndNode[2]
 	}
+	if facts.Cause.BySilence() && facts.Fate != "" {
+		return facts.Fate
+	}
 	return first
 }
 

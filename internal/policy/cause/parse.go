@@ -12,7 +12,7 @@ type Facts struct {
 	Cause Cause
 	// Services names the tracked services and the check URL for whose failure the group has moved.
 	Services []string
-	// Fate is the clause that says what happened to the first service, such as "haproxy crashed", or "".
+	// Fate is the clause that says what happened to the first service, such as "haproxy crashed", or that a carrier was lost, or "".
 	Fate string
 	// Explained is set if a clause says what happened to any of Services.
 	Explained bool
@@ -28,6 +28,9 @@ func Parse(reason string) (f Facts) {
 	}
 	for clause := range strings.SplitSeq(notes, "; ") {
 		if f.Fate == "" && len(f.Services) > 0 && strings.HasPrefix(clause, f.Services[0]+" ") {
+			f.Fate = clause
+		}
+		if f.Cause.BySilence() && strings.HasSuffix(clause, lostCarrier) {
 			f.Fate = clause
 		}
 		f.Explained = f.Explained || explains(clause, f.Services)

@@ -1,7 +1,6 @@
 package outage
 
 import (
-	"context"
 	"slices"
 	"time"
 
@@ -35,8 +34,6 @@ type delay struct {
 	kind   cause.Delay
 	length time.Duration
 }
-
-func (d delay) missingIn(m state.Move) bool { return cause.Parse(m.Reason).Delays[d.kind] == 0 }
 
 // sameMove also recognises a stand-in's entry, which gets its number later.
 func sameMove(a, b state.Move) bool {
@@ -99,47 +96,10 @@ func (r *recorder) followTakeover(t Group, reports map[string]health.Seen) bool 
 	return len(last.lasting) > 0 && !last.endless
 }
 
-// recordDelays writes the delays that have ended. A note can only reach the last move to a node.
-func (r *recorder) recordDelays(ctx context.Context, t Group) {
-	for _, d := range r.outages.delaysOf(t.Name) {
-		for _, m := range slices.Backward(t.State.Moves) {
-			if m.Loss || m.To != d.of.To {
-				continue
-			}
-			if sameMove(m, d.of) && d.missingIn(m) && r.write(ctx, t, state.Command{Note: &state.NoteCommand{Group: t.Name, To: m.To, Note: d.kind.Clause(d.length)}}) {
-				r.outages.forget(d)
-			}
-			break
-		}
-	}
-}
-
 func (l *Log) addDelays(ended []delay) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.delays = append(l.delays[max(len(l.delays)+len(ended)-maxUnrecorded, 0):], ended...)
-}
-
-func (l *Log) forget(written delay) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.delays = slices.DeleteFunc(l.delays, func(d delay) bool { return d == written })
-}
-
-func (l *Log) delaysOf(group string) []delay {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(l.delays), func(d delay) bool { return d.of.Group != group })
-}
-
-// WithDelays adds to a move the delays that this node has measured, and that its entry lacks.
-func (l *Log) WithDelays(m state.Move) state.Move {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, d := range l.delays {
-		if sameMove(m, d.of) && d.missingIn(m) {
-			m.Reason += "; " + d.kind.Clause(d.length)
-		}
+	for _, d := range ended {
+		l.notes = appendBounded(l.notes, note{d.of, d.kind.Clause(d.length)})
 	}
-	return m
 }

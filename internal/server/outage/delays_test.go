@@ -21,7 +21,7 @@ func TestDelayLastsFromTheTakeoverToItsEnd(t *testing.T) {
 			lasting := map[rune][]cause.Delay{'h': {cause.Hooks}}[report]
 			l.addDelays(last.observe(move.At.Add(time.Duration(i)*400*time.Millisecond), lasting, false))
 		}
-		if recorded := l.WithDelays(move); cause.Parse(l.WithDelays(recorded).Reason).Delays[cause.Hooks] != want {
+		if recorded := l.WithNotes(move); cause.Parse(l.WithNotes(recorded).Reason).Delays[cause.Hooks] != want {
 			t.Errorf("%s: got %q, want %v", reports, recorded.Reason, want)
 		}
 	}
@@ -35,7 +35,7 @@ func TestLifeOfAHookThatIsTheServiceIsNoDelay(t *testing.T) {
 		last.observe(move.At, []cause.Delay{cause.Hooks}, false)
 		last.observe(move.At.Add(time.Minute), []cause.Delay{cause.Hooks}, true)
 		l.addDelays(last.observe(move.At.Add(ran), nil, false))
-		if got := l.WithDelays(move).Reason; cause.Parse(got).Delays[cause.Hooks] != want {
+		if got := l.WithNotes(move).Reason; cause.Parse(got).Delays[cause.Hooks] != want {
 			t.Errorf("after %v: got %q", ran, got)
 		}
 	}
@@ -64,7 +64,7 @@ func TestHookBesideACheckOfAPortKeepsItsBound(t *testing.T) {
 			time.Sleep(20 * time.Second)
 			owner.MasterHooks = nil
 			r.followTakeover(group, map[string]health.Seen{"2": owner})
-			if got := r.outages.WithDelays(group.Last).Reason; cause.Parse(got).Delays[cause.Hooks] != want {
+			if got := r.outages.WithNotes(group.Last).Reason; cause.Parse(got).Delays[cause.Hooks] != want {
 				t.Errorf("with %s: %q, want %v for the hooks", url, got, want)
 			}
 		})

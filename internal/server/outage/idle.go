@@ -41,6 +41,24 @@ func WithoutIdleMoves(history []api.Move, speaksVRRP bool) (out []api.Move) {
 	return out
 }
 
+// WithoutIdleGaps clears the figures of the moves within the cluster while routers outside it had all addresses.
+// Clients noticed none of those moves. All instances of the group must speak VRRP, or none any more.
+func WithoutIdleGaps(history []api.Move, speaksVRRP bool) []api.Move {
+	history = slices.Clone(history)
+	outside := false
+	for i := range history {
+		m := &history[i]
+		switch {
+		case m.VRRP:
+			outside = !slices.ContainsFunc(strings.Split(m.To, ","), isMember)
+		case !outside || m.Loss:
+		case speaksVRRP || slices.ContainsFunc(history[i:], func(later api.Move) bool { return later.VRRP }):
+			m.Gap, m.GapLeast, m.Failing = 0, 0, 0
+		}
+	}
+	return history
+}
+
 // isMember reports whether a master in the history is a node. Other routers are named by their address.
 func isMember(master string) bool {
 	_, err := netip.ParseAddr(master)

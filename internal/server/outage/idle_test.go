@@ -37,3 +37,22 @@ func TestHistoryOfAMigrationHasOnlyRealMoves(t *testing.T) {
 		}
 	}
 }
+
+func TestMoveBesideAServingRouterHasNoGap(t *testing.T) {
+	vrrp := func(to string) api.Move { return api.Move{To: to, Loss: true, VRRP: true} }
+	move := api.Move{To: "lb1", Gap: 17}
+	for name, c := range map[string]struct {
+		history    []api.Move
+		speaksVRRP bool
+		want       float64
+	}{
+		"keepalived serves":            {[]api.Move{vrrp("192.0.2.11"), move}, true, 0},
+		"keepalived was replaced then": {[]api.Move{vrrp("192.0.2.11"), move, vrrp("lb1")}, false, 0},
+		"a node serves":                {[]api.Move{vrrp("lb2"), move}, true, 17},
+		"VRRP has ended unrecorded":    {[]api.Move{vrrp("192.0.2.11"), move}, false, 17},
+	} {
+		if got := WithoutIdleGaps(c.history, c.speaksVRRP)[1].Gap; got != c.want {
+			t.Errorf("%s: a gap of %v s, want %v", name, got, c.want)
+		}
+	}
+}

@@ -17,7 +17,7 @@ const (
 	outageSlack = 3 * time.Second
 	// recordAfter is how long an outage must be over. A closed port is found only seconds after it has closed.
 	recordAfter = 10 * time.Second
-	// maxUnrecorded limits the outages that a node keeps while the history cannot be written.
+	// maxUnrecorded limits the entries of each kind that a node keeps while the history cannot be written.
 	maxUnrecorded = 64
 )
 
@@ -44,11 +44,14 @@ func (o outage) recordedIn(history []state.Move) bool {
 	})
 }
 
-// A Log has the outages and delays that this node has seen, until the history has them.
+// A Log has what this node knows for the history, until the history has it.
 type Log struct {
-	mu     sync.Mutex
-	all    []outage
-	delays []delay
+	mu    sync.Mutex
+	all   []outage
+	notes []note
+	// moves are this node's takeovers. unplugged are those whose period has ended without a carrier.
+	moves, unplugged []state.Move
+	file             file
 }
 
 // add notes an outage, or extends a recent one of the same node.
@@ -59,7 +62,7 @@ func (l *Log) add(next outage) {
 		return o.group == next.group && o.node == next.node && o.goesOnAt(next.from)
 	})
 	if i < 0 {
-		l.all = append(l.all[max(len(l.all)+1-maxUnrecorded, 0):], next)
+		l.all = appendBounded(l.all, next)
 		return
 	}
 	o := &l.all[i]

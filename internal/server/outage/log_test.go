@@ -40,12 +40,13 @@ func TestRepeatedOutagesKeepTheirOwnBeginnings(t *testing.T) {
 
 func TestOutageOfANewOwnerBeginsAtItsTakeover(t *testing.T) {
 	took := time.Now()
-	all := []Group{{Name: "default", Last: state.Move{To: "lb2", At: took}}}
+	group := Group{Name: "default", Last: state.Move{To: "lb2", At: took}}
+	times := ownTimes{down: took.Add(-time.Hour), lag: 2 * outagePoll}
 	for _, c := range []struct {
 		owner       string
 		found, want time.Duration
 	}{{"lb2", outagePoll, 0}, {"lb2", time.Second, time.Second}, {"lb1", outagePoll, outagePoll}} {
-		if got := beginning(took.Add(c.found), "default", c.owner, all).Sub(took); got != c.want {
+		if got := times.beginning(took.Add(c.found), c.owner, group).Sub(took); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}

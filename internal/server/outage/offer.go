@@ -15,7 +15,7 @@ import (
 // offerAfter lets a leader that has seen the outage write it first.
 const offerAfter = 2 * time.Second
 
-// An Offer is an outage of the node that sends it.
+// An Offer is an outage of the node that sends it, unless it has a Move.
 type Offer struct {
 	Group  string        `json:"group"`
 	Node   string        `json:"node"`
@@ -23,6 +23,17 @@ type Offer struct {
 	From   time.Time     `json:"from"`
 	Length time.Duration `json:"length"`
 	Served time.Duration `json:"served"`
+	// Move is a takeover that the history lacks, or the one whose reason lacks Note.
+	Move *state.Move `json:"move,omitempty"`
+	Note string      `json:"note,omitempty"`
+}
+
+func (o outage) offer() Offer {
+	return Offer{Group: o.group, Node: o.node, Reason: o.reason, From: o.from, Length: o.until.Sub(o.from), Served: o.served}
+}
+
+func (in Offer) outage() outage {
+	return outage{group: in.Group, node: display.Clean(in.Node), reason: display.Clean(in.Reason), from: in.From, until: in.From.Add(in.Length), served: in.Served}
 }
 
 // offer sends this node's own outages to another leader, and reports whether it has to come back to any.
@@ -39,7 +50,7 @@ func (r *recorder) offer(ctx context.Context, t Group, all []outage) (pending bo
 		if !o.over(time.Now().Add(-offerAfter)) {
 			return true
 		}
-		err := r.Offer(ctx, t.Leader, Offer{o.group, o.node, o.reason, o.from, o.until.Sub(o.from), o.served})
+		err := r.Offer(ctx, t.Leader, o.offer())
 		if err != nil && !errors.Is(err, errors.ErrUnsupported) { // releases before 0.6.0 take no offers
 			return true
 		}
@@ -50,11 +61,14 @@ func (r *recorder) offer(ctx context.Context, t Group, all []outage) (pending bo
 
 // Accept is the leader's side of an offer. If it cannot write the entry, the sender goes on showing it.
 func (s Source) Accept(ctx context.Context, in Offer, log *slog.Logger) {
-	o := outage{group: in.Group, node: display.Clean(in.Node), reason: display.Clean(in.Reason), from: in.From, until: in.From.Add(in.Length), served: in.Served}
-	r := recorder{Source: s, log: log}
-	for _, t := range s.Groups() {
-		if t.Name == o.group && o.notable() && !o.recordedIn(t.State.Moves) {
-			r.write(ctx, t, state.Command{Move: new(o.entry())})
-		}
+	r, o := recorder{Source: s, log: log}, in.outage()
+	switch t := r.group(in.Group); {
+	case !t.Leading:
+	case in.Move != nil && in.Note != "":
+		r.writeNote(ctx, t, note{*in.Move, in.Note})
+	case in.Move != nil:
+		r.writeLate(ctx, t, *in.Move)
+	case o.notable() && !o.recordedIn(t.State.Moves):
+		r.write(ctx, t, state.Command{Move: new(o.entry())})
 	}
 }

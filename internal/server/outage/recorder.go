@@ -31,6 +31,8 @@ type Group struct {
 	State    *state.State
 	// Last is the last move, including one that a stand-in has not recorded yet.
 	Last state.Move
+	// Awaits reports whether the ownership loop will write a takeover itself, once this node leads.
+	Awaits func(state.Move) bool
 	// Leading and StandIn are as in group.Standing.
 	Leading, StandIn bool
 	Leader           string // node ID, or ""
@@ -54,18 +56,27 @@ type recorder struct {
 	Source
 	outages *Log
 	log     *slog.Logger
-	// failing is when each group was last seen in an outage that still lasts.
-	failing map[string]time.Time
+	// failing has the last sighting of each group's outage that still lasts.
+	failing map[string]sighting
 	// explained is the sequence number of each group's last move whose cause is known.
 	explained map[string]uint64
 	takeovers map[string]takeover // by the group's ID
 	// offered is the end of the last outage that a leader was offered, likewise.
 	offered map[string]time.Time
+	calms   map[string]calm // likewise
+}
+
+// A sighting is a poll that has found an outage on a node.
+type sighting struct {
+	node string
+	at   time.Time
 }
 
 // Record keeps the history of the services until ctx ends.
 func (l *Log) Record(ctx context.Context, from Source, log *slog.Logger) {
 	r := recorder{Source: from, outages: l, log: log, explained: make(map[string]uint64), takeovers: make(map[string]takeover), offered: make(map[string]time.Time)}
+	r.calms = make(map[string]calm)
+	defer l.close()
 	for ctx.Err() == nil {
 		changed, reports := r.Changed(), r.Reports()
 		var again <-chan time.Time
@@ -75,12 +86,13 @@ func (l *Log) Record(ctx context.Context, from Source, log *slog.Logger) {
 			polling = polling || t.StandIn // a stand-in signals its own report only after a call to its dead peer
 			r.explainMove(ctx, t, reports)
 			measuring, hybrid := r.followTakeover(t, reports), r.followVRRP(ctx, t)
-			r.recordDelays(ctx, t)
+			backlog := r.recordBacklog(ctx, t, reports)
 			r.recordOverlap(ctx, t, reports)
-			if pending := r.record(ctx, t); pending || measuring || hybrid {
+			if pending := r.record(ctx, t); pending || backlog || measuring || hybrid {
 				again = time.After(time.Second)
 			}
 		}
+		l.saveChanges()
 		if wait.Sleep(ctx, outagePoll) == nil && !polling {
 			select {
 			case <-changed:
@@ -94,41 +106,41 @@ func (l *Log) Record(ctx context.Context, from Source, log *slog.Logger) {
 // observe notes the outages that the status shows.
 func (r *recorder) observe(reports map[string]health.Seen) {
 	before, now := r.failing, time.Now()
-	r.failing = make(map[string]time.Time)
+	r.failing = make(map[string]sighting)
+	var problems []api.Problem
 	strayed := anyStrayed(reports)
-	if !strayed && !anyTrouble(reports) {
-		return
+	if strayed || anyTrouble(reports) {
+		problems = r.Problems()
 	}
-	for _, p := range r.Problems() {
+	for _, p := range problems {
 		isOutage := verdict.ServiceOutage(p) || strayed && verdict.DeliveryOutage(p)
 		for _, group := range p.Groups {
 			if _, noted := r.failing[group]; noted || !isOutage {
 				continue
 			}
-			from, lasts := before[group]
+			last, lasts := before[group]
+			from := last.at
 			switch {
 			case lasts:
 			case verdict.PortOutage(p):
 				from = now.Add(-knock.ClosedAfter)
 			default:
-				from = beginning(now, group, p.Node, r.Groups())
+				t := r.group(group)
+				from = r.timesOf(p.Node, t, reports).beginning(now, p.Node, t)
 			}
 			r.outages.add(outage{group: group, node: p.Node, reason: p.Text, from: from, until: now})
-			r.failing[group] = now
+			r.failing[group] = sighting{p.Node, now}
 		}
 	}
-}
-
-// beginning returns when an outage began that this node has just found. An owner that has taken over since the
-// previous poll has not served at all.
-func beginning(now time.Time, group, owner string, all []Group) time.Time {
-	for _, t := range all {
-		age := now.Sub(t.Last.At)
-		if justTookOver := t.Last.To == owner && 0 < age && age <= 2*outagePoll; justTookOver && t.Name == group {
-			return t.Last.At
+	for group, last := range before {
+		if _, lasts := r.failing[group]; lasts {
+			continue
+		}
+		t := r.group(group)
+		if at, known := r.timesOf(last.node, t, reports).end(now, last.node, t); known {
+			r.outages.end(group, last.node, at)
 		}
 	}
-	return now
 }
 
 // anyTrouble reports whether a service is down or a port closed. It costs far less than the status.
