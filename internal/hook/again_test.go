@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -13,7 +12,7 @@ import (
 )
 
 func TestRunAgainWaitsForTheRunningCommandAndAnAbandonedRequestRunsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, func(_ string, run int) (time.Duration, int) { return 10 * time.Second, run })
 		b.is(Backup, 0, time.Second)
 
