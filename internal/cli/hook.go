@@ -19,7 +19,8 @@ func hookCommand(g *globals) *cobra.Command {
 		Short: "Repeat the hooks of this node's current state",
 		Long: `Run the commands of this node's current state again, such as notify_master on the
 owner, wait for them, and print their results. No address moves. NAME limits that to
-an instance or a sync group. The exit status is 1 if a command has failed.`,
+an instance or a sync group. The name notify_health runs that hook with the present
+health. The exit status is 1 if a command has failed.`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			var out api.HookRunResult
 			if err := ask(cmd, g, api.PathHookRun, api.HookRunRequest{Names: names}, &out); err != nil {
@@ -44,7 +45,11 @@ func printHookRuns(w io.Writer, runs []api.Hook) {
 	}
 	for _, h := range runs {
 		took := time.Duration(h.Took * float64(time.Second)).Round(time.Millisecond)
-		line := fmt.Sprintf("%s of %s (%s) %s in %s", h.Hook, h.Name, h.State, cmp.Or(h.Result, "still runs, but its state has ended"), display.Duration(took))
+		name := h.Hook
+		if h.Name != "" {
+			name = fmt.Sprintf("%s of %s (%s)", h.Hook, h.Name, h.State)
+		}
+		line := fmt.Sprintf("%s %s in %s", name, cmp.Or(h.Result, "still runs, but its state has ended"), display.Duration(took))
 		if h.Output != "" {
 			line += ": " + h.Output
 		}

@@ -9,6 +9,9 @@ import (
 	"github.com/raftvip/raftvip/internal/script"
 )
 
+// NotifyHealth is the keyword of Raft.NotifyHealth.
+const NotifyHealth = "notify_health"
+
 // A Hook is a command that runs on an event, such as a state change.
 type Hook struct {
 	Pos Pos

@@ -63,6 +63,7 @@ func raftKeywords(r *Raft, m *Mail) keywords {
 		duration("hook_timeout", &r.HookTimeout, "1s", "1h").shownIf(r.HookTimeout > 0),
 		duration("hook_wait", &r.HookWait, "0s", "1h"),
 		enum("hook_overlap", &r.HookOverlap, "on", "off"),
+		hook(NotifyHealth, &r.NotifyHealth),
 		enum("smtp_tls", &m.TLS, TLSAuto, TLSRequired, TLSImplicit, TLSOff),
 		word("smtp_user", &m.User, "a name"),
 		absolutePath("smtp_password_file", &m.PasswordFile),

@@ -445,6 +445,8 @@ type Raft struct {
 	// HookOverlap says whether the commands of a newer state start while an older one runs: "on", "off", or "" for
 	// the default of the tie-breaker.
 	HookOverlap string
+	// NotifyHealth runs when the cluster's health has changed for long enough. It may be nil.
+	NotifyHealth *Hook
 	// DSCP marks the packets between members, 0 to 63.
 	DSCP int
 	// Knock is "on", "off", or "" for the cluster's setting; see Knocks.

@@ -47,6 +47,7 @@ func (d *Daemon) commonTasks(s *supervisor, ln net.Listener) []task {
 			<-ctx.Done()
 			d.observers.AwaitLastAnswer()
 		})},
+		{"health messages", phaseOwnership, infallible(d.observers.Hooks.WatchHealth)},
 		{"checks", phaseOwnership, d.checks.Run},
 	}
 	if k := d.kernel; !k.Witness() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -19,6 +20,12 @@ type request chan []api.Hook
 // RunAgain runs the commands of the current state once more, and returns their results. Each subject first
 // finishes the command that it runs. If ctx ends, the commands that have begun go on.
 func (h *Hooks) RunAgain(ctx context.Context, in api.HookRunRequest) (api.HookRunResult, error) {
+	if file := h.File(); slices.Equal(in.Names, []string{config.NotifyHealth}) {
+		if file.Raft.NotifyHealth == nil {
+			return api.HookRunResult{}, state.Refuse(state.CodeNotFound, "add it to the raft block, and reload", "this node's file has no notify_health")
+		}
+		return api.HookRunResult{Hooks: []api.Hook{h.tellHealth(ctx, file, messageOf(h.Public(h.Status())))}}, nil
+	}
 	h.mu.Lock()
 	followers := maps.Clone(h.followers)
 	h.mu.Unlock()

@@ -41,6 +41,9 @@ type Config struct {
 	Started func()
 	// Inherit, if not nil, waits for the end of a predecessor that runs the hooks.
 	Inherit func(context.Context) (Inheritance, error)
+	// Status returns the node's status without a request to another node. Public removes what may be a secret from it.
+	Status func() api.Status
+	Public func(api.Status) api.Status
 	// Path is the file that records which hooks have run.
 	Path string
 }

@@ -51,11 +51,17 @@ func newMailer(log *slog.Logger, settings func() (config.Mail, string)) *mailer 
 // enqueue queues a mail for an event, if that kind of event is mailed. It never blocks.
 func (m *mailer) enqueue(e Event, now Present) {
 	settings, routerID := m.settings()
-	if settings.Server == "" || len(settings.To) == 0 || e.What == string(Fault) && settings.NoFaults {
+	if e.What == string(Fault) && settings.NoFaults {
 		return
 	}
-	l, ok := composeMail(e, now, routerID, time.Now())
-	if !ok {
+	if l, ok := composeMail(e, now, routerID, time.Now()); ok {
+		m.post(l)
+	}
+}
+
+// post queues a mail, if the file names a server and a recipient. It never blocks.
+func (m *mailer) post(l queuedMail) {
+	if settings, _ := m.settings(); settings.Server == "" || len(settings.To) == 0 {
 		return
 	}
 	select {

@@ -43,6 +43,8 @@ type recorded struct {
 	Reached map[string]State `json:"reached"`
 	// Runs has the latest run of each command.
 	Runs []api.Hook `json:"runs"`
+	// Told is what the last message about the cluster's health has told.
+	Told Trouble `json:"told,omitzero"`
 }
 
 func (s Subject) key() string { return s.Kind + " " + s.Name }
@@ -132,6 +134,29 @@ func (r *record) rename(s Subject, name string) {
 	r.writer.Start(r.write)
 }
 
+func (r *record) told() Trouble {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.content.Told
+}
+
+func (r *record) setTold(t Trouble) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.content.Told = t
+	r.writer.Start(r.write)
+}
+
+// forget removes the run of a hook of the whole node, which the file no longer has.
+func (r *record) forget(keyword string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if i := slices.IndexFunc(r.content.Runs, func(run api.Hook) bool { return run.Hook == keyword }); i >= 0 {
+		r.content.Runs = slices.Delete(r.content.Runs, i, i+1)
+		r.writer.Start(r.write)
+	}
+}
+
 func (r *record) runs() []api.Hook {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -147,7 +172,7 @@ func (r *record) write() error {
 		return nil
 	}
 	r.mu.Lock()
-	content := recorded{maps.Clone(r.content.Reached), slices.Clone(r.content.Runs)}
+	content := recorded{maps.Clone(r.content.Reached), slices.Clone(r.content.Runs), r.content.Told}
 	r.mu.Unlock()
 	b, err := json.MarshalIndent(content, "", "  ")
 	if err == nil {

@@ -83,6 +83,8 @@ func hooks(j *judge) {
 		case !h.Failed():
 		case (h.Hook == "notify_master" || h.Hook == "notify" && h.State == "MASTER") && (master || len(owned) > 0):
 			j.addFailedMasterHook(j.Node.Name, name, h.Result, h.Output).Groups = owned
+		case h.Hook == "notify_health":
+			j.Add(hookFailed, j.Node.Name, "%s %s%s", name, h.Result, afterColon(h.Output)).Fix = hint.Run("to try it again, run on "+j.Node.Name, "raftvip hook run notify_health")
 		default:
 			j.Add(hookFailed, j.Node.Name, "%s %s%s", name, h.Result, afterColon(h.Output))
 		}

@@ -117,6 +117,7 @@ func New(c Config) *Observers {
 	o.Hooks = hook.New(hook.Config{
 		Log: c.Log, File: c.File, Present: o.presentForHooks, Snapshots: c.Snapshots, Runner: cmp.Or[hook.Runner](c.RunHook, o.runner), Started: c.Checks.Started, Say: c.Service.Status,
 		Path: filepath.Join(c.DataDir, hooksFile), Changed: c.Inputs,
+		Status: func() api.Status { return o.Server.StatusHere() }, Public: public[api.Status],
 	})
 	if c.Passive {
 		o.passive.Store(true)
