@@ -92,6 +92,8 @@ type Service struct {
 	Adopted bool `json:"adopted,omitempty"`
 	// Full is set for a service that does not hang, but whose queue of new connections does not shrink.
 	Full bool `json:"full,omitempty"`
+	// ReloadFailed is set for a service that runs although its last reload has failed.
+	ReloadFailed bool `json:"reload_failed,omitempty"`
 }
 
 // IsCheck reports whether it is the URL of the cluster's check. No unit can have such a name.

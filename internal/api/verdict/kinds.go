@@ -164,6 +164,7 @@ var (
 	migrationUnfinished = kind("migration-unfinished", warning, 0, hint.Plain("to print the line for the next machine, run: raftvip migrate; if no machine runs keepalived any more, add --finish"))
 	vrrpMismatch        = kind("vrrp-mismatch", warning, 0, noFix)
 	vrrpOnly            = kind("vrrp-only", warning, 0, noFix)
+	serviceReloadFailed = kind("service-reload-failed", warning, 0, noFix)
 	hookFailed          = kind("hook-failed", warning, 0, rerunHook)
 	HookNeverRuns       = kind("hook-never-runs", warning, 0, hint.Plain("add an address with raftvip vip add; or, if the hook moves the address, give the instance another name in each node's file, and reload"))
 	masterHookSlow      = kind("notify-master-slow", warning, 0, noFix, masterHookFailed)

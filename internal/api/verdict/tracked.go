@@ -46,6 +46,9 @@ func (j *judge) judgeService(g api.Group, node string, s api.Service) {
 	case s.Full:
 		kind, text = serviceFull, fmt.Sprintf("new clients wait for service %s on %s: it is busy, full or blocked", s.Name, where)
 		fix = hint.Plain("look at its load, and its limit of connections or workers").Run("only --check moves the addresses for this, see", "raftvip set --help")
+	case s.State != api.ServiceDown && s.ReloadFailed:
+		kind, text = serviceReloadFailed, fmt.Sprintf("the last reload of service %s has failed on %s, so its next start may fail too", s.Name, node)
+		fix = hint.Say(`on %s, correct what "journalctl -u %s" shows`, node, s.Name).Run("then run there", "systemctl reload "+s.Name)
 	case s.State != api.ServiceDown:
 		return
 	case s.Error != "":

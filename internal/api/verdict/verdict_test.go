@@ -182,6 +182,9 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"service-full", 0, "degraded: new clients wait for service haproxy on the owner lb1: it is busy, full or blocked", func(s status) {
 			s.Groups[0].Nodes[0].Services = []api.Service{{Name: "haproxy", State: api.ServiceUp, Full: true}}
 		}},
+		{"service-reload-failed", 0, "healthy: ", func(s status) {
+			s.Groups[0].Nodes[1].Services = []api.Service{{Name: "haproxy", State: api.ServiceUp, ReloadFailed: true}}
+		}},
 		{"service-down", 0, "degraded: service haproxy is down on lb2", func(s status) {
 			s.Groups[0].Nodes[1].Services, s.Cluster.Tolerates = []api.Service{{Name: "haproxy", State: api.ServiceDown}}, new(0)
 		}},

@@ -18,6 +18,9 @@ import (
 // markerDir is where raftvip-track@.service keeps a file for each service that is up.
 const markerDir = "/run/raftvip-track"
 
+// ReloadMarker is appended to a service's name for the marker that each reload renews. No unit has it in its name.
+const ReloadMarker = "+reload"
+
 // ErrNoSystemd means that the machine can have no tracked service.
 var ErrNoSystemd = errors.New("this machine does not run systemd")
 
@@ -28,7 +31,7 @@ const trackingPrefix = "raftvip-track@"
 
 func trackingUnit(name string) string { return trackingPrefix + name + ".service" }
 
-const shownProperties = "--property=LoadState,ActiveState,SubState,Result,Job,MainPID,NRestarts,ControlGroup," +
+const shownProperties = "--property=LoadState,ActiveState,SubState,Result,ReloadResult,Job,MainPID,NRestarts,ControlGroup," +
 	"InactiveExitTimestampMonotonic,ActiveEnterTimestampMonotonic," +
 	"Type,RestartMode,UnitFileState,RemainAfterExit,TriggeredBy,ExecStart,ExecReload,PIDFile,NotifyAccess,Wants,WantedBy,RequiredBy,BoundBy,UpheldBy"
 
@@ -58,7 +61,7 @@ func parseUnit(out string) (u Unit, job, cgroup string) {
 	texts := map[string]*string{
 		"LoadState": &u.LoadState, "ActiveState": &u.ActiveState, "SubState": &u.SubState, "Result": &u.Result,
 		"Type": &u.Type, "RestartMode": &u.RestartMode, "UnitFileState": &u.UnitFileState, "ControlGroup": &cgroup,
-		"PIDFile": &u.PIDFile, "NotifyAccess": &u.NotifyAccess,
+		"ReloadResult": &u.ReloadResult, "PIDFile": &u.PIDFile, "NotifyAccess": &u.NotifyAccess,
 	}
 	var startBegan, startEnded uint64
 	for line := range strings.Lines(out) {

@@ -68,9 +68,11 @@ type tracked struct {
 	// marker is when the marker was made, or zero if there is none.
 	marker time.Time
 	// void is a marker that still exists, but counts as removed because all processes have ended.
-	void   time.Time
-	answer answer
-	askAt  time.Time
+	void time.Time
+	// reloaded is the time of the ReloadMarker.
+	reloaded time.Time
+	answer   answer
+	askAt    time.Time
 	// setUp is true once Track has returned, and err is its error.
 	setUp bool
 	err   error
@@ -103,6 +105,19 @@ func (t *tracked) see(marker, now time.Time) {
 	if !marker.IsZero() {
 		t.err, t.shown.Since, t.shown.Adopted = nil, now, ranUntracked
 	}
+}
+
+// seeReload takes the present ReloadMarker.
+func (t *tracked) seeReload(marker, now time.Time) {
+	if !marker.Equal(t.reloaded) {
+		t.reloaded = marker
+		t.askBy(now.Add(askSoon))
+	}
+}
+
+func (t *tracked) reloadFailed() bool {
+	isCurrent := t.runs() && t.answer.marker.Equal(t.marker)
+	return isCurrent && t.answer.ReloadResult != "" && t.answer.ReloadResult != "success"
 }
 
 // poll takes what a look has found. The processes of a server that has closed its sockets serve no new client.
@@ -174,7 +189,7 @@ func (t *tracked) judge(now time.Time) {
 	awaitsMarker := t.marker.IsZero() && t.answer.settledUp()
 	s.Checking = !t.setUp && (!t.answer.given || awaitsMarker)
 	s.Presumed = s.Checking && !t.answer.given && t.marker.IsZero()
-	s.Full, s.Error = t.stall.full(), ""
+	s.Full, s.ReloadFailed, s.Error = t.stall.full(), t.reloadFailed(), ""
 	s.Unbound, s.Starting = "", false
 	if s.Checking || t.runs() && !t.stall.hung() {
 		if s.State == api.ServiceDown {

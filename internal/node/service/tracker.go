@@ -176,6 +176,7 @@ func (t *Tracker) update(name string, change func(*tracked)) tracked {
 	s, now := t.getLocked(name), time.Now()
 	before := *s
 	s.see(t.Manager.Marker(name), now)
+	s.seeReload(t.Manager.Marker(name+ReloadMarker), now)
 	change(s)
 	s.judge(now)
 	if s.askAt.Before(before.askAt) {

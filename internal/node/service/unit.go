@@ -11,6 +11,8 @@ import (
 type Unit struct {
 	LoadState, ActiveState, SubState, Result string
 	MainPID                                  int
+	// ReloadResult is that of the last reload since its start.
+	ReloadResult string
 	// NRestarts counts the restarts that systemd has made by itself.
 	NRestarts int
 	// WasActive means that its last start has completed.
