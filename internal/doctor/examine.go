@@ -111,6 +111,7 @@ func Examine(self string, members []Member) Report {
 	e.multicast()
 	e.unicast()
 	e.binding()
+	e.proxies(time.Now())
 	e.excuseVRRP()
 	sortFindings(e.findings)
 	r.Findings = e.findings

@@ -48,6 +48,9 @@ type Facts struct {
 	ServedOtherwise bool `json:"served_otherwise,omitempty"`
 	// Misbound is set if a tracked service seems to listen on no virtual address.
 	Misbound Problem `json:"misbound,omitzero"`
+	// Proxies has the tracked proxies, by service. Owns is set if the node owns a group.
+	Proxies map[string]Proxy `json:"proxies,omitempty"`
+	Owns    bool             `json:"owns,omitempty"`
 	// Lacking are the capabilities that raftvip uses and the process does not have.
 	Lacking []string `json:"lacking,omitempty"`
 	Guard   *Guard   `json:"guard,omitempty"`

@@ -84,7 +84,7 @@ func gatherTables(s Subject) (Facts, error) {
 		f.Filters, f.RuleConflicts = filters, append(conflicts, savedGuards(rulesetFiles)...)
 	}
 	f.NoSocketDestroy = !s.Witness && !tcpconn.CanAbort()
-	f.LegacyTables = legacyTables()
+	f.LegacyTables, f.Proxies = legacyTables(), gatherProxies(s.Proxies)
 	return f, nil
 }
 

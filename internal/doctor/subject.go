@@ -26,6 +26,7 @@ type Subject struct {
 	VRRP      bool          // an instance speaks VRRP
 	// ClientPorts are the ports about which Facts.ServedOtherwise is asked.
 	ClientPorts []uint16
+	Proxies     []ProxySubject
 
 	saved    savedRules
 	deadline time.Time // for the firewall's rules; zero is no limit

@@ -189,7 +189,11 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	if misbound {
 		subject.ClientPorts = clientpath.ClientPorts(socket)
 	}
+	st := srv.StatusHere()
+	isElsewhere := func(g api.Group) bool { return g.Owner != subject.Name }
+	subject.Proxies = srv.proxySubjects(!slices.ContainsFunc(st.Groups, isElsewhere))
 	f, err := srv.Host.Gather(ctx, subject)
+	f.Owns = slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Owner == subject.Name })
 	if misbound && !f.ServedOtherwise {
 		text, fix := clientpath.DescribeMisbound(socket, subject.Name)
 		f.Misbound = doctor.Problem{Code: verdict.ServiceMisbound.Code(), Seen: display.Clean(text), Do: display.Clean(fix)}
@@ -200,7 +204,7 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	}
 	f.Routed = isRouted(srv.Node.Known()) || len(onlyByARP(srv.File.Config(), srv.Node.Known().Instances)) == 0 && !srv.File.Config().OnlyARP()
 	f.OnLoopback = len(srv.File.Config().Delivered(srv.Node.Known().Instances, config.ByProvider)) > 0
-	addOwnProblems(&f, srv.StatusHere())
+	addOwnProblems(&f, st)
 	if err == nil && srv.Resolver != nil {
 		probed := slices.Concat(srv.guestProblems(), srv.fencingAdvice(), srv.cloudAdvice(f.Services), srv.localRouteProblems(), srv.drainProblems(ctx), srv.serviceCaveats(ctx), srv.clientLinkProblems(ctx),
 			nextBootProblems(ctx, srv.Host, subject))
