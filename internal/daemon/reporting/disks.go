@@ -105,6 +105,16 @@ func canRelease(file *config.Config, instances []*config.Instance) bool {
 	return slices.ContainsFunc(instances, func(in *config.Instance) bool { return slices.ContainsFunc(file.HooksOf(in), hook.CanRelease) })
 }
 
+// releases reports whether a hook of a group could unmount a disk. Just after a start, the node may not know the group's instances.
+func (o *Observers) releases(group string) bool {
+	file := o.File()
+	if !canRelease(file, file.Instances) {
+		return false
+	}
+	instances := o.filedIn(o.Node.State(), group)
+	return len(instances) == 0 || canRelease(file, instances)
+}
+
 // Disks returns the mount points of the shared disks that this node holds, by the name of the group. It never blocks.
 func (o *Observers) Disks() map[string][]string { return *o.disks.reported.Load() }
 
@@ -125,8 +135,12 @@ func (o *Observers) lookAtDisks() (all map[string][]string) {
 		if holds := owning || o.Hooks.Releasing(name); !holds || !canRelease(file, file.Instances) {
 			continue
 		}
-		points := o.disks.among(o.mounted(), name, owning)
-		if len(points) == 0 || !canRelease(file, o.filedIn(o.Node.State(), name)) {
+		mounted := o.mounted()
+		if len(mounted) > 0 && !canRelease(file, o.filedIn(o.Node.State(), name)) {
+			mounted = nil // they go with another group
+		}
+		points := o.disks.among(mounted, name, owning)
+		if len(points) == 0 {
 			continue
 		}
 		if all == nil {
@@ -139,7 +153,7 @@ func (o *Observers) lookAtDisks() (all map[string][]string) {
 
 // heldDisks answers a successor: which disks of a group may this node's hooks still unmount?
 func (o *Observers) heldDisks(name string) (points []string) {
-	if file := o.File(); o.Hooks.Release(name) == hook.Pending && canRelease(file, file.Instances) {
+	if o.Hooks.Release(name) == hook.Pending && o.releases(name) {
 		points = o.disks.among(o.mounted(), name, false)
 	}
 	if len(points) == 0 {

@@ -252,3 +252,59 @@ func TestStatusSaysWhyTheMasterHookWaits(t *testing.T) {
 		}
 	}}.run)
 }
+
+// The group WEB has only a master hook. The disk belongs to the hooks of the group NFS, which mount it later.
+func TestMasterHookWaitsForNoDiskOfAnotherGroup(t *testing.T) {
+	const mail = `notify_fault "/bin/true mail"`
+	for name, c := range map[string]struct {
+		ofB   []string
+		event func(*diskSite)
+	}{
+		"a transfer":                {event: transferWeb},
+		"a power loss":              {event: losePower},
+		"b has a hook that a lacks": {ofB: []string{mail}, event: transferWeb},
+	} {
+		t.Run(name, func(t *testing.T) {
+			daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
+				s := &diskSite{World: w, t: t, promoted: make(map[*daemontest.Machine]time.Time)}
+				nfs := strings.NewReplacer("WEB", "NFS", "51", "52", ".100", ".101").Replace(daemontest.File(100, mail))
+				file := func(more ...string) string {
+					return "raft {\n ownership separate\n}\n" + nfs + daemontest.File(100, append(more, diskHooks[0])...)
+				}
+				s.a, s.b = w.Add(file()), w.Add(file(c.ofB...))
+				s.a.RunHook, s.b.RunHook = diskHook{s, s.a}, diskHook{s, s.b}
+				s.a.Init()
+				s.a.Start()
+				w.AwaitVoters(s.a)
+				if err := s.b.Join(s.a, daemontest.JoinOptions{}); err != nil {
+					t.Fatal(err)
+				}
+				s.b.Start()
+				w.AwaitVoters(s.a, s.b)
+				for _, m := range []*daemontest.Machine{s.b, s.a} {
+					time.Sleep(15 * time.Second)
+					s.a.Disks.Set("/srv", false)
+					s.b.Disks.Set("/srv", false)
+					for _, group := range []string{"WEB", "NFS"} {
+						daemontest.Must[api.TransferResult](m, api.PathTransfer, api.TransferRequest{Group: group, Node: m.Name})
+					}
+					time.Sleep(2 * time.Second)
+					m.Disks.Set("/srv", true)
+				}
+				time.Sleep(5 * time.Second)
+				began := time.Now()
+				c.event(s)
+				time.Sleep(2 * time.Minute)
+				s.change(func() {
+					if took := s.promoted[s.b].Sub(began); took < 0 || took > atOnce {
+						t.Errorf("the master hook began %v after the event, want at most %v", took, atOnce)
+					}
+				})
+			})
+		})
+	}
+}
+
+func transferWeb(s *diskSite) {
+	daemontest.Must[api.TransferResult](s.b, api.PathTransfer, api.TransferRequest{Group: "WEB", Node: s.b.Name})
+}
