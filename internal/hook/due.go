@@ -89,6 +89,15 @@ func (d done) repeatedBy(now Present) bool {
 	return differs && now.State == Master && d.is(now)
 }
 
+// without returns the record less the commands with some keywords.
+func (d done) without(keywords []string) done {
+	d.keys = slices.DeleteFunc(slices.Clone(d.keys), func(key string) bool {
+		keyword, _, _ := strings.Cut(key, "\x00")
+		return slices.Contains(keywords, keyword)
+	})
+	return d
+}
+
 // after returns the record updated with a command that completed for a state.
 func (d done) after(now Present, c call) done {
 	d = d.in(now)

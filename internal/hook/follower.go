@@ -170,7 +170,8 @@ func (f *follower) follow(running, ctx, final context.Context) {
 			f.outwait(ctx, before, now)
 		}
 		requests, began := f.takeRequests(now), time.Now().Round(0)
-		if repeats := f.takeRepetition(now); f.undone.Swap(false) || repeats || len(requests) > 0 {
+		d = d.without(f.takeRepetition(now))
+		if f.undone.Swap(false) || len(requests) > 0 {
 			d = done{}
 		}
 		switch {

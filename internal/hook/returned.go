@@ -1,8 +1,13 @@
 package hook
 
-import "github.com/raftvip/raftvip/internal/wait"
+import (
+	"maps"
+	"slices"
 
-// RepeatFailedBackup runs the commands for BACKUP again at once where one has failed, or is about to. It does so once
+	"github.com/raftvip/raftvip/internal/wait"
+)
+
+// RepeatFailedBackup runs a command for BACKUP again at once if it has failed, or is about to. It does so once
 // in each state, because a command may itself cause the event. It does not block.
 func (h *Hooks) RepeatFailedBackup() {
 	h.mu.Lock()
@@ -17,11 +22,13 @@ func (h *Hooks) RepeatFailedBackup() {
 	}
 }
 
-// takeRepetition reports whether RepeatFailedBackup has made the commands of a state due again.
-func (f *follower) takeRepetition(now Present) (due bool) {
+// takeRepetition returns the keywords of the commands that RepeatFailedBackup has made due again.
+func (f *follower) takeRepetition(now Present) (keywords []string) {
 	f.advance(now, func(p *progress) {
-		due = p.repeatsFailure && len(p.failures) > 0
-		p.repeatsFailure, p.repeatedFailure = false, p.repeatedFailure || due
+		if p.repeatsFailure {
+			keywords = slices.Collect(maps.Keys(p.failures))
+		}
+		p.repeatsFailure, p.repeatedFailure = false, p.repeatedFailure || len(keywords) > 0
 	})
-	return due
+	return keywords
 }

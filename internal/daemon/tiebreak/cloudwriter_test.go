@@ -154,3 +154,29 @@ func TestCloudPairDemotesADatabaseWhenItReturns(t *testing.T) {
 		})
 	}
 }
+
+// falseLastLine is a demotion beside a notify script that always fails.
+type falseLastLine struct{ demotion }
+
+func (h *falseLastLine) Run(ctx context.Context, c script.Command) script.Result {
+	if slices.Contains(c.Argv, "mail") {
+		return script.Result{Exited: true, Status: 1}
+	}
+	return h.demotion.Run(ctx, c)
+}
+
+// A demotion may stop the service, or copy the whole database.
+func TestCloudPairRepeatsNoDemotionThatHasSucceeded(t *testing.T) {
+	hook := new(falseLastLine)
+	withHooksOfBoth(t, daemontest.File(100, promotes, demotes, `notify "/bin/true mail"`), hook, func(p cloudPair, _ *promotion) {
+		p.track("redis")
+		hook.runs.Store(0)
+		for _, runs := range []bool{false, true} {
+			p.a.Units.Set("redis", runs)
+			time.Sleep(30 * time.Second)
+		}
+		if runs := hook.runs.Load(); runs != 1 {
+			p.t.Errorf("the backup hook ran %d times, want once", runs)
+		}
+	})
+}
