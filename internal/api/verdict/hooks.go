@@ -55,7 +55,12 @@ func (j *judge) servicesOf(node, group string) []api.Service {
 }
 
 func (j *judge) addFailedMasterHook(node, name, result, output string) *api.Problem {
-	return j.Add(masterHookFailed, node, "%s %s on the owner %s%s", name, result, node, afterColon(display.Clean(output)))
+	p := j.Add(masterHookFailed, node, "%s %s on the owner %s%s", name, result, node, afterColon(display.Clean(output)))
+	// One script serves all states, and keepalived ignores its status. A test that is false gives 1.
+	if strings.HasPrefix(name, "notify of ") && strings.HasSuffix(result, "status 1)") {
+		p.Fix.Words = `if the script's last line is a test that is false for MASTER, add "exit 0"; otherwise ` + p.Fix.Words
+	}
+	return p
 }
 
 func afterColon(text string) string {
