@@ -42,6 +42,9 @@ type Options struct {
 	// those that its guard armed. Those that are present are silent from the start until they are
 	// removed. A link-local address without a zone matches on every interface.
 	Leftovers []netip.Addr
+	// Carried, if not 0, is the time that the last process passed to Guard.Carry. If the kernel still has that
+	// time, and it has not passed, that process's addresses go on answering until then.
+	Carried time.Duration
 	// KeepIdleLinks makes Close and Cleanup quick on a host with more than 32 guarded interfaces. Their tcx
 	// links then stay attached and pass every packet. The next Open uses them, and a Cleanup without this
 	// option removes them.
@@ -112,6 +115,8 @@ type Guard struct {
 	old    []netip.Addr // kept silent by the guard of an earlier process; see retire
 	fences fences
 
+	carrying carrying
+
 	listening sync.Mutex
 	listeners map[*listener]struct{}
 
@@ -132,7 +137,7 @@ type Guard struct {
 }
 
 // Open attaches the best mechanism that Options.Kind allows and that works on this machine. All
-// deadlines start at 0, so armed addresses are silent. The guard of an earlier process of the
+// deadlines start at 0, so armed addresses are silent, but see Options.Carried. The guard of an earlier process of the
 // instance is taken over without a gap. With Auto, Open falls back as far as Lifetime; Status
 // reports the result.
 //

@@ -29,6 +29,7 @@ type residue struct {
 	// until is when the last lease of an armed address expires, on CLOCK_BOOTTIME, or 0 if there is
 	// no lease. It is unreliable if unread is not nil.
 	until  time.Duration
+	leased bool  // an armed address belongs to a group, so Guard.Carry has not taken it
 	unread error // why some of the state could not be read
 }
 
@@ -39,6 +40,7 @@ type groupsOf map[netip.Addr]uint32
 func (e *residue) add(entries groupsOf, until time.Duration) {
 	e.guarded = true
 	for a, group := range entries {
+		e.leased = e.leased || !isFence(group) && group != slotInherited
 		if a = canonical(a); isFence(group) {
 			e.fences[a] = int(group & fenceLink)
 		} else if a.IsValid() && !slices.Contains(e.addrs, a) {
@@ -91,6 +93,9 @@ func survey(nl *netlink.Handle, ns *netNS, pinDir, instance string, now func() t
 func (g *Guard) inherit() ([]netip.Addr, error) {
 	e := survey(g.nl, g.ns, g.opts.PinDir, g.opts.Instance, g.opts.Now)
 	g.foundTable = e.table
+	if e.carries(g.opts) {
+		g.carrying.until = e.until
+	}
 	candidates := slices.Concat(g.opts.Leftovers, e.addrs)
 	if len(candidates)+len(e.fences) == 0 {
 		return nil, e.unread
@@ -202,7 +207,7 @@ func mapsResidue(vips, deadlines *ebpf.Map) (addrs groupsOf, until time.Duration
 	var (
 		key    [16]byte
 		group  uint32
-		groups = map[uint32]bool{}
+		groups = map[uint32]bool{slotInherited: true} // a process can carry a lease without addresses
 	)
 	addrs = groupsOf{}
 	it := vips.Iterate()

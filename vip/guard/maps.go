@@ -22,7 +22,7 @@ const MaxAddresses = 8192
 // The deadline array is one page. Slots from MaxGroups up are reserved for this package.
 const (
 	slots          = 512
-	slotInherited  = 510 // addresses armed by an earlier process; always shut
+	slotInherited  = 510 // addresses armed by an earlier process; shut unless they are carried
 	slotSelfTest   = 511
 	cellsSize      = slots * 8
 	vipsEntryGroup = 4

@@ -38,6 +38,9 @@ func (g *Guard) selectBackend() error {
 		b, err := g.try(k, inherited)
 		if err == nil {
 			opened = true
+			if !k.CanCarry() {
+				g.carrying.until = 0
+			}
 			// The state of other mechanisms may be removed only now that this one is attached.
 			// Lifetime and Off attach nothing, so they keep that state until the addresses are
 			// gone.
@@ -133,8 +136,11 @@ func (g *Guard) openBPF(k Kind) (backend, error) {
 	return b, nil
 }
 
-// start silences the inherited addresses and only then attaches to the devices.
+// start silences the inherited addresses, unless they are carried, and only then attaches to the devices.
 func (g *Guard) start(inherited []netip.Addr) error {
+	if g.Kind().CanCarry() {
+		g.setCarried(g.Carried())
+	}
 	if err := g.backend.arm(slotInherited, inherited); err != nil {
 		return err
 	}

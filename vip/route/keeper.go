@@ -23,7 +23,7 @@ const (
 	remind = time.Minute
 )
 
-// Config configures a Keeper. All fields but Inherited and Log are required.
+// Config configures a Keeper. All fields but Inherited, Kept and Log are required.
 type Config struct {
 	Kernel Kernel
 	// Wanted returns the wanted items in the order in which to add them: a route comes after the
@@ -31,6 +31,8 @@ type Config struct {
 	Wanted func() (items []Item, more bool)
 	// Inherited is called after Wanted. It returns the routes and rules that keepalived has left, each once.
 	Inherited func() []Item
+	// Kept is called after Wanted too. It returns the items that an earlier process has added, each once.
+	Kept func() []Item
 	// Told is called when the Problems change.
 	Told func([]Problem)
 	// Looked is called when the set of Tried items changes.
@@ -61,6 +63,7 @@ type Keeper struct {
 	mu       sync.Mutex
 	problems map[string]Problem // by item
 	tried    map[string]bool    // keys are the items that were wanted last
+	added    []Item             // a copy of put
 }
 
 // NewKeeper returns a Keeper with no items. It starts nothing; call Run.
@@ -85,6 +88,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	for {
 		wanted, more := k.Wanted()
 		k.inherit()
+		k.keep()
 		began := time.Now()
 		k.reconcile(wanted)
 		timer.Stop()
@@ -161,7 +165,7 @@ func (k *Keeper) reconcile(wanted []Item) {
 	}
 	k.mu.Lock()
 	others := !maps.Equal(k.tried, want)
-	k.tried = want
+	k.tried, k.added = want, slices.Clone(k.put)
 	k.mu.Unlock()
 	if others {
 		k.Looked()
