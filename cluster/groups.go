@@ -174,7 +174,7 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 		Peers: memberCalls{n.client, n.releases}, Changed: group.NewBroadcastTo(n.groupChanged), RaftLog: n.opts.RaftLog,
 		Order: n.order(r.ID), DiskFault: n.disk.Broken, TermSaved: disk.Votes.Saved, Reserve: disk.Votes.Reserve, Retimed: network.Retime, Beats: n.beats,
 		Barred: n.overText(), Held: !n.epochs.asked.Load(), Siblings: n.all, Vote: n.opts.Pair.Vote(),
-		TryDisk: n.probe.Try, Replaceable: n.replaceable,
+		TryDisk: n.probe.Try, Replaceable: n.replaceable, Carried: n.before.take(r.ID),
 		Rush: n.opts.Rush, Deadlines: n.opts.Deadlines,
 	}
 	here := slices.ContainsFunc(r.Voters, func(v state.GroupVoter) bool { return v.ID == n.opts.Identity.NodeID })

@@ -68,6 +68,7 @@ func (n *Node) note() HoldersNote {
 func (n *Node) openIdentity(creds *pki.Credentials, claim uint64) {
 	run := identity.Run{Boot: identity.NewBoot(), Claim: claim, Start: n.group.Position()}
 	run.Start.Term = max(run.Start.Term, n.votes.MayHaveVotedIn())
+	run = n.before.continuedBy(run)
 	n.holders = identity.New(n.opts.Identity.NodeID, run, boottime.Now, func() { group.Signal(n.findings.urgent); group.Signal(n.findings.changed) })
 	if n.start.rolledBack {
 		n.holders.Lost(n.opts.Identity.NodeID)

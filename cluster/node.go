@@ -92,6 +92,8 @@ type Options struct {
 	// Restart asks for the node to be closed and reopened from its data directory. It does not
 	// wait. If it is nil, the node stays as it is, and Recover fails.
 	Restart func()
+	// Predecessor, if not nil, is the process that this one continues.
+	Predecessor *Predecessor
 	// JoinWarnings, if not nil, is called on the leader after it has admitted a node with a token. The node waits meanwhile.
 	JoinWarnings func(context.Context) []JoinWarning
 	// Handler, if not nil, serves the node API requests that this package does not serve itself.
@@ -113,6 +115,7 @@ type Node struct {
 	log     *slog.Logger
 	changed *group.Broadcast
 	start   startup
+	before  predecessor
 
 	// Connections to other nodes.
 	port     *port.Port
@@ -235,6 +238,8 @@ func OpenNode(o Options) (*Node, error) {
 		kick: make(chan struct{}, 1), members: make(chan struct{}, 1), unheard: make(unheardSince),
 	}
 	n.start.rolledBack, n.findings.voided = rolledBack, rolledBack
+	n.before = predecessorOf(o.Predecessor)
+	n.epochs.asked.Store(o.Predecessor != nil) // it had a lease a moment ago, so it has missed no recovery
 	n.start.promise = heartbeat.Promise()
 	n.start.promiseEnd = boottime.Now() + n.start.promise
 	n.address.Store(&o.Advertise)

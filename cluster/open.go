@@ -37,7 +37,7 @@ func (n *Node) openGroup(heartbeat state.HeartbeatSetting, version uint64) error
 		Peers: memberCalls{n.client, n.releases}, Changed: n.changed, RaftLog: n.opts.RaftLog,
 		Order: n.order(state.DefaultGroup), DiskFault: n.disk.Broken, TermSaved: disk.Votes.Saved, Reserve: disk.Votes.Reserve, Retimed: network.Retime, Beats: n.beats,
 		Barred: n.overText(), Held: !n.epochs.asked.Load(), Siblings: n.all, Vote: n.opts.Pair.Vote(),
-		TryDisk: n.probe.Try, Replaceable: n.replaceable,
+		TryDisk: n.probe.Try, Replaceable: n.replaceable, Carried: n.before.take(state.DefaultGroup),
 		Rush: n.opts.Rush, Deadlines: n.opts.Deadlines,
 	}
 	n.start.hasLog = disk.Existing

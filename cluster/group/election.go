@@ -118,6 +118,9 @@ func (g *Group) beginRound(t turn) {
 	req := &raft.RequestPreVoteRequest{RPCHeader: g.header(), Term: g.raft.CurrentTerm() + 1}
 	req.LastLogTerm, req.LastLogIndex = g.end()
 	g.extendRound()
+	if g.fence.continues() {
+		g.round.end.Store(int64(g.now() + jitter(carriedRound)))
+	}
 	g.setPreVote(t, req)
 	g.collectPreVotes(req, others)
 }
@@ -125,7 +128,7 @@ func (g *Group) beginRound(t turn) {
 // collectPreVotes starts the election when a majority has granted req. It does not wait.
 func (g *Group) collectPreVotes(req *raft.RequestPreVoteRequest, others []raft.Server) {
 	var delay time.Duration
-	if g.election.order == nil && !g.isNew() { // electFirst orders the candidates of a new group
+	if g.election.order == nil && !g.isNew() && !g.fence.continues() { // electFirst orders the candidates of a new group
 		delay = rand.N(g.trans.promise()) // nothing else prevents a split vote
 	}
 	endWith := func(last func(turn)) {

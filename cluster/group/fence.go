@@ -63,6 +63,8 @@ type fence struct {
 	// startupHold is set while this process may be unaware that the cluster was recovered without
 	// it. Meanwhile the node neither campaigns nor owns.
 	startupHold bool
+	// carried is the lease that outlives this process or its predecessor, or zero.
+	carried Carried
 	// releaseC is closed when the next release arrives.
 	releaseC chan struct{}
 	timers   contactTimers
@@ -230,6 +232,9 @@ func (f *fence) grants(term uint64, candidate string, follow bool) (send, promis
 	if f.fencedOut != "" || f.promise.Bound(now, candidate) > 0 {
 		return false, false
 	}
+	if nodeOf(candidate) != f.self {
+		f.endCarriedLocked()
+	}
 	// A voter that knows a newer term cannot promise anything in this one.
 	mayPromise := follow && term == f.newest && !f.onLANLocked()
 	if mayPromise && f.promise.Voted(now, term, candidate) {
@@ -269,6 +274,7 @@ func (f *fence) fenceOut(why string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.fencedOut = why
+	f.endCarriedLocked()
 	f.revokeLocked(max(f.newest, f.leading))
 }
 
@@ -420,6 +426,7 @@ func (f *fence) release(term uint64, voters []string) (seq uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	seq = f.ledger.Release(term, voters)
+	f.endCarriedLocked()
 	f.silenceLocked(term)
 	return seq
 }

@@ -145,8 +145,13 @@ func (f *fence) watchContact() {
 	f.contactLocked(f.pair.contactAt)
 }
 
+// paceLocked follows a longer timeout only when the lease does. The tie-breaker would otherwise miss the end of a short lease.
 func (f *fence) paceLocked() time.Duration {
-	return paceOfBeats(f.promise.Length(), f.length, f.pair.lateness)
+	length := f.length
+	if f.leading != 0 {
+		length = f.leaseLengthLocked(f.pair.contactAt)
+	}
+	return paceOfBeats(f.promise.Length(), length, f.pair.lateness)
 }
 
 // closePair ends the use of the third vote and of the LAN, before the group shuts down.

@@ -60,6 +60,9 @@ type Options struct {
 	// Begun means bootstrapped: this process wrote the first entry of the group's log. A voter
 	// cannot have promised anything in a group before it knew of that group.
 	Begun bool
+	// Carried, if not nil, is the result of Group.Carry in the last process. The caller has found that lease still
+	// running after that process had exited, and continues its incarnation.
+	Carried *Carried
 	// Heir marks the preferred first leader: this node already owns the group's addresses.
 	Heir bool
 	// Held starts the group in a start-up hold: this node neither campaigns nor owns until Unhold.
@@ -132,6 +135,9 @@ func Open(p Options) (*Group, error) {
 	f.pair = pairing{vote: p.Vote, lateness: p.Lateness, contactAt: p.Now()}
 	if p.Begun {
 		f.promise = lease.NewPromise(p.Now()-p.Heartbeat.Promise(), p.Heartbeat.Promise(), term) // already expired
+	}
+	if p.Carried != nil {
+		f.continueLease(*p.Carried)
 	}
 	log := cmp.Or(p.Log, slog.New(slog.DiscardHandler)).With("group", p.Name)
 	g := &Group{

@@ -61,6 +61,16 @@ package group
 //	evidence taken before the log was applied  TestNewLeaderUsesTheLeaseLengthOfItsCommittedState
 //	older state puts a shorter promise back    TestTimingFollowsTheNewestState, TestLogReplayDoesNotShortenThePromise
 //
+// Leases that outlive their process (rules_carry_test.go)
+//
+//	stand-in's lease, which its marks must cover  TestOnlyALeaseFromTheVotersIsCarried
+//	vote or release while it still answers        TestCarriedLeaseEndsBeforeItsNodeHelpsAnother, TestSimulationFindsACarriedLeaseThatDoesNotEnd
+//	next process has lost a term                  TestProcessWithAnOlderDiskContinuesNothing
+//	timeout falls while the lease runs            TestShorterPromiseWaitsForACarriedLease
+//	note of a lease that has ended                guard.TestCarriedAddressAnswersUntilItsTime, inplace.TestFaultsInTheWindow
+//	note read by two processes                    inplace.TestNoteIsTakenOnce
+//	carried address given to another group        inplace.TestCarriedAddressChangesItsGroupOnlyWhenItIsSilent
+//
 // Beats (beats_test.go)
 //
 //	repeated beat, stamped anew                beat.TestRetransmittedBeatKeepsItsFirstSendTime, TestLeaseCountsFromTheFirstSendTimeOfABeat

@@ -22,6 +22,7 @@ func (s *sim) fault() {
 		{"loss", 5, s.loseMessages},
 		{"freeze", 12, s.freeze},
 		{"restart", 12, s.restart},
+		{"in-place", 10, s.restartInPlace},
 		{"forgetful", 8, s.forgetful},
 		{"wipe", 2, s.wipe},
 		{"transfer", 14, s.transfer},

@@ -15,10 +15,13 @@ var simVIP = netip.MustParseAddr("192.0.2.10")
 // the deadline that some process stored is ahead of the host's clock.
 type simGate struct {
 	deadline time.Duration // by the host's clock
+	carried  time.Duration // the end of a carried lease, likewise
 	vips     []netip.Addr
 	// since is from when on each address has been answered for, true time.
 	since map[netip.Addr]time.Duration
 }
+
+func (g *simGate) until() time.Duration { return max(g.deadline, g.carried) }
 
 // kernel changes what the kernel knows of a group.
 func (h *simHost) kernel(group string, change func(*simGate)) {
@@ -32,7 +35,7 @@ func (h *simHost) kernel(group string, change func(*simGate)) {
 	now := h.trueNow()
 	h.expireLocked(g, now)
 	change(g)
-	valid := h.trueAt(g.deadline) > now
+	valid := h.trueAt(g.until()) > now
 	for ip := range g.since {
 		if !valid || !slices.Contains(g.vips, ip) {
 			h.endLocked(g, ip, now)
@@ -53,7 +56,7 @@ func (h *simHost) setDeadline(group string, d time.Duration) {
 
 // expireLocked ends what the clock has ended since the kernel was looked at.
 func (h *simHost) expireLocked(g *simGate, now time.Duration) {
-	if end := h.trueAt(g.deadline); end <= now {
+	if end := h.trueAt(g.until()); end <= now {
 		for ip := range g.since {
 			h.endLocked(g, ip, end)
 		}
@@ -93,7 +96,7 @@ func (h *simHost) answersFor(ip netip.Addr) bool {
 	defer h.mu.Unlock()
 	now := h.trueNow()
 	for _, g := range h.gates {
-		if h.trueAt(g.deadline) > now && slices.Contains(g.vips, ip) {
+		if h.trueAt(g.until()) > now && slices.Contains(g.vips, ip) {
 			return true
 		}
 	}

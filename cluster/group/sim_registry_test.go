@@ -16,7 +16,7 @@ import (
 // state of the default group names, brings their lists up to date, and says what they have
 // let go of. It does so as cluster/groups.go and internal/daemon do.
 
-// A simRule is a rule of groups that a simulation can be run without.
+// A simRule is a rule that a simulation can be run without.
 type simRule int
 
 const (
@@ -32,6 +32,8 @@ const (
 	listAfterLease
 	// straysFirst: what is left from a list of before goes before the gate is opened.
 	straysFirst
+	// carryEnds: a carried lease ends before its node helps another one to own.
+	carryEnds
 )
 
 // A simGroupDisk is what a host has written of a group.

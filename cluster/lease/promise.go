@@ -32,6 +32,9 @@ func NewPromise(start, length time.Duration, term uint64) Promise {
 	return Promise{length: length, until: start + length, term: term}
 }
 
+// Lapse ends the promise that follows a restart. The caller must know that the last process had promised nothing.
+func (p *Promise) Lapse() { p.until = 0 }
+
 // SetLength changes the length of future promises. It never shortens a running promise.
 func (p *Promise) SetLength(length time.Duration) { p.length = length }
 

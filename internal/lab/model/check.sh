@@ -116,6 +116,14 @@ run overlap 'NO_WAIT_FOR_ALL, grows' $up -DNO_WAIT_FOR_ALL
 run overlap 'NO_WAIT_FOR_ALL, shrinks' $down -DTERMS=2 -DNO_WAIT_FOR_ALL
 run overlap NO_WAIT_FOR_LEASES $down -DTERMS=2 -DNO_WAIT_FOR_LEASES
 
+# A lease that one process carries to the next.
+carry='-DCARRY -DRESTARTS=0'
+run holds 'a restart in place' $carry
+run reached '  owns under both leases' $carry -DREACH=6
+for rule in NO_CARRY_ENDS_BEFORE_VOTE NO_CARRY_ENDS_BEFORE_RELEASE NO_CARRY_STILL_RUNS; do
+	run overlap $rule $carry -D$rule
+done
+
 # Addresses that move between groups.
 model=groups
 run holds 'groups: all rules' -DCHANGES=2

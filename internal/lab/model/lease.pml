@@ -80,6 +80,10 @@ typedef Node {
 	unsigned back : 1;	/* it is being taken back */
 	unsigned lease : 3;	/* ticks for which it answers */
 	unsigned left : 3;	/* ticks for which the kernel answers for a process that was killed */
+#ifdef CARRY
+	unsigned carried : 3;	/* ticks for which it answers under a carried lease */
+	unsigned noted : 1;	/* this process has left a note for the next */
+#endif
 #ifdef CHANGE
 	unsigned knows : 3;	/* the newest state of the cluster that it has applied */
 	unsigned wait : 3;	/* ticks for which a lease by the longer promise may run */
@@ -113,12 +117,19 @@ Node n[3];
 Link l[9];
 unsigned restarts : 2;
 unsigned releases : 2;
+#ifdef CARRY
+bit has_carried;
+#endif
 #ifdef CHANGE
 unsigned committed : 3;	/* the newest one that is committed */
 #endif
 
 #define K(i, j) l[3 * (i) + (j)]
+#ifdef CARRY
+#define ANSWERS(i) (n[i].lease > 0 || n[i].left > 0 || n[i].carried > 0)
+#else
 #define ANSWERS(i) (n[i].lease > 0 || n[i].left > 0)
+#endif
 #define BOUND(j, i) (n[j].prom > 0 && n[j].holder != i)	/* j must not help i */
 
 /* What happened so far, for the runs that show that it can happen. */
@@ -216,6 +227,8 @@ inline renew(i, ticks) {
 	assert(!(n[i].lease > 0 && owner == i && taken_back));
 #elif REACH == 5	/* ownership moves to a node that has restarted */
 	assert(!(n[i].lease > 0 && owner != NOBODY && owner != i && restarted[i]));
+#elif REACH == 6	/* a process owns while the lease that it continues still runs */
+	assert(!(n[i].lease > 0 && owner == i && n[i].carried > 0 && !n[i].noted));
 #endif
 #ifdef REACH
 	if
@@ -459,6 +472,12 @@ inline consent(i, j) { raft_term(j, n[i].led); no_candidate(j) }
 #define REVOKE(i) NOTE(ran_out = false); n[i].lease = 0; no_ledger(i)
 #endif
 
+#if defined(CARRY) && !defined(NO_CARRY_ENDS_BEFORE_VOTE)
+#define END_CARRY_TO_VOTE(i) n[i].carried = 0
+#else
+#define END_CARRY_TO_VOTE(i) skip
+#endif
+
 #ifdef NO_VOTE_PROMISE
 #define VOTED(i, j) skip
 #else
@@ -499,6 +518,7 @@ inline follow(i, j) {
 			fi; \
 			if \
 			:: MAY_LEAVE(j, i) -> \
+				END_CARRY_TO_VOTE(j); \
 				if \
 				:: n[i].led == n[i].cur \
 				:: else -> n[i].cand = 0; no_ledger(i); n[i].led = n[i].cur; ELECTED(i) \
@@ -527,6 +547,12 @@ inline follow(i, j) {
 #define END_LEASE(i) n[i].lease = 0
 #endif
 
+#if defined(CARRY) && !defined(NO_CARRY_ENDS_BEFORE_RELEASE)
+#define END_CARRY_TO_RELEASE(i) n[i].carried = 0
+#else
+#define END_CARRY_TO_RELEASE(i) skip
+#endif
+
 inline call_release(i, j) {
 	K(i, j).unbound = 1; K(i, j).b = 0;
 	K(i, j).r = CALLED; K(i, j).rt = n[i].led; K(i, j).rn = n[i].relno
@@ -537,7 +563,7 @@ inline call_release(i, j) {
 	releases++; n[i].relno = releases; n[i].back = 0; \
 	NOTE(ran_out = false); \
 	NOTE(would = (n[j].prom >= n[i].lease && n[k].prom >= n[i].lease -> n[i].lease : 0)); \
-	END_LEASE(i); \
+	END_LEASE(i); END_CARRY_TO_RELEASE(i); \
 	call_release(i, j); call_release(i, k); ALIKE }
 
 #ifdef NO_RELEASE_NUMBER
@@ -638,17 +664,57 @@ inline cut(i, j) {
 	fi
 }
 
+inline new_process(i, j, k) {
+	n[i].lease = 0;
+	no_ledger(i); no_candidate(i);
+	cut(i, j); cut(i, k);
+	LOSE_VOTE(i); FORGET(i);
+	n[i].newest = n[i].cur;
+	n[i].holder = NOBODY; n[i].pterm = START_TERM(i);
+	n[i].freed = 0; n[i].taken = 0
+}
+
+#ifdef CARRY
+#define DROP_NOTE(i) raise(n[i].left, n[i].carried); n[i].carried = 0; n[i].noted = 0
+#else
+#define DROP_NOTE(i) skip
+#endif
+
 #define RESTART(i, j, k) :: d_step { restarts < RESTARTS -> \
 	restarts++; \
 	NOTE(restarted[i] = true); \
-	raise(n[i].left, n[i].lease); n[i].lease = 0; \
-	no_ledger(i); no_candidate(i); \
-	cut(i, j); cut(i, k); \
-	LOSE_VOTE(i); FORGET(i); \
-	n[i].newest = n[i].cur; \
-	n[i].prom = START_PROMISE(i); n[i].holder = NOBODY; n[i].pterm = START_TERM(i); \
-	n[i].freed = 0; n[i].taken = 0; \
+	raise(n[i].left, n[i].lease); DROP_NOTE(i); \
+	new_process(i, j, k); \
+	n[i].prom = START_PROMISE(i); \
 	tidy(i); ALIKE }
+
+/* ---- a restart in place ---- */
+
+#ifdef CARRY
+#ifdef NO_CARRY_STILL_RUNS
+#define MAY_CONTINUE(i) n[i].noted
+#else
+#define MAY_CONTINUE(i) n[i].noted && n[i].carried > 0
+#endif
+#ifndef CHANGE
+#define WAIT_FOR_CARRY(i) skip
+#elif defined(NO_WAIT_FOR_CARRY)
+#define WAIT_FOR_CARRY(i) n[i].wait = 0
+#else
+#define WAIT_FOR_CARRY(i) n[i].wait = n[i].carried
+#endif
+
+/* fence.carry, and fence.continueLease in the next process. The first process goes on in between. */
+#define IN_PLACE(i, j, k) \
+	:: d_step { n[i].lease > 0 && !has_carried -> \
+		has_carried = 1; n[i].carried = n[i].lease; n[i].noted = 1; ALIKE } \
+	:: d_step { MAY_CONTINUE(i) -> \
+		new_process(i, j, k); \
+		n[i].noted = 0; n[i].prom = 0; WAIT_FOR_CARRY(i); \
+		tidy(i); ALIKE }
+#else
+#define IN_PLACE(i, j, k)
+#endif
 
 /* ---- a changed promise ---- */
 
@@ -706,6 +772,9 @@ inline tick_node(i) {
 	fi;
 #endif
 	less(n[i].lease); less(n[i].left);
+#ifdef CARRY
+	less(n[i].carried);
+#endif
 #ifdef CHANGE
 	less(n[i].wait);
 #endif
@@ -757,6 +826,7 @@ active proctype all() {
 	TRIPLES(TAKE_BACK)
 	PAIRS(REBIND)
 	TRIPLES(RESTART)
+	TRIPLES(IN_PLACE)
 	COMMIT
 	NODES(SETTLE)
 	NODES(LEARN)
