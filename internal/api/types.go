@@ -89,6 +89,8 @@ type Heartbeat struct {
 	Mode string `json:"mode"`
 	// Why names the pause or the guard that has raised the timeout, or is "".
 	Why string `json:"why,omitempty"`
+	// Restarting names the node that has raised the timeout for its restart, or is "".
+	Restarting string `json:"restarting,omitempty"`
 	// FallsAfter is when a raised timeout falls by one step, unless a pause needs it again.
 	FallsAfter time.Time `json:"falls_after,omitzero"`
 	// LongestPause is the longest pause of a member in the last eight days, up to 2.4 s.
@@ -477,6 +479,8 @@ type Move struct {
 	VRRP bool `json:"vrrp,omitempty"`
 	// Overlap marks an entry in which the owner From heard another member claim its address. Loss is true as well.
 	Overlap bool `json:"overlap,omitempty"`
+	// Restart marks an entry in which the daemon of the owner From restarted, and kept the addresses. Loss is true as well.
+	Restart bool `json:"restart,omitempty"`
 }
 
 // VIP is one address of the replicated state.

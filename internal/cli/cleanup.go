@@ -87,7 +87,7 @@ func cleanup(cmd *cobra.Command, g *globals, options guard.Options) error {
 	if err != nil {
 		return err
 	}
-	options.PinDir = pins
+	options.PinDir, options.Carried = pins, carriedForRestart(cmd.Context())
 	for _, l := range left {
 		options.Leftovers = append(options.Leftovers, l.Addr)
 	}
@@ -102,6 +102,10 @@ func cleanup(cmd *cobra.Command, g *globals, options guard.Options) error {
 	}
 	defer remains.Close()
 	outliveReader()
+	if remains.Carries() {
+		fmt.Fprintln(cmd.OutOrStdout(), "the addresses stay for the restarting daemon")
+		return nil
+	}
 	// No other node can own before the lease has ended. To be silent earlier would only
 	// have clients wait.
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)

@@ -159,7 +159,7 @@ func cutClause(clause string, width int) (first string, rest []string) {
 // ownerChange shows who owned before and after an entry. A quorum loss or a recovery names no new owner.
 func ownerChange(m api.Move) string {
 	switch {
-	case m.Outage, m.Overlap:
+	case m.Outage, m.Overlap, m.Restart:
 		return m.From
 	case m.Loss && !m.VRRP:
 		return "-"

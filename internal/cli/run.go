@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/cli/migrate"
 	"github.com/raftvip/raftvip/internal/daemon"
+	"github.com/raftvip/raftvip/internal/daemon/inplace"
 	"github.com/raftvip/raftvip/internal/server/audit"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 	"github.com/raftvip/raftvip/internal/sys/sched"
@@ -42,6 +43,7 @@ SIGUSR2 it writes /tmp/keepalived.data and /tmp/keepalived.stats, as keepalived 
 type runOptions struct {
 	level, format string // of the log
 	pidFile       string // "" for none
+	flushLog      func()
 }
 
 func runDaemon(g *globals, o runOptions) error {
@@ -55,6 +57,7 @@ func runDaemon(g *globals, o runOptions) error {
 		return err
 	}
 	defer flush()
+	o.flushLog = flush
 	urgent, err := sched.FromEnv(os.Getenv)
 	if err != nil {
 		return usageError{err}
@@ -88,7 +91,9 @@ func runDaemon(g *globals, o runOptions) error {
 
 // runOnce runs a daemon to its end; again tells that another one is to go on.
 func runOnce(ctx context.Context, g *globals, o runOptions, log *slog.Logger, hup <-chan os.Signal) (again bool, err error) {
-	d, err := daemon.Start(ctx, g.settings(), daemon.Linux(log), hup)
+	env := daemon.Linux(log)
+	env.InPlace = inplace.Systemd{BeforeExit: o.flushLog}
+	d, err := daemon.Start(ctx, g.settings(), env, hup)
 	if ctx.Err() != nil && d == nil {
 		return false, nil // asked to end before it could begin
 	}

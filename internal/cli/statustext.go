@@ -478,7 +478,7 @@ func printTimeout(w io.Writer, c api.Cluster) {
 	if !h.FallsAfter.IsZero() {
 		text += "; falls after " + h.FallsAfter.Local().Format("2 January")
 	}
-	if h.Mode == api.HeartbeatAuto {
+	if h.Mode == api.HeartbeatAuto && h.Restarting == "" {
 		text += fmt.Sprintf("; to keep it fixed, run: raftvip set --timeout %v", timeout)
 	}
 	fmt.Fprintf(w, "timeout   %v (%s)\n", timeout, text)

@@ -60,7 +60,8 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 		AutoHeartbeat: func() time.Duration {
 			return d.file.Config().HeartbeatLimit(cluster.AutoHeartbeatMin, cluster.AutoHeartbeatMax)
 		},
-		WantedHeartbeat: d.tiebreak.WantedTimeout,
+		WantedHeartbeat: func() time.Duration { return max(d.tiebreak.WantedTimeout(), d.runners.WantedTimeout()) },
+		Predecessor:     d.predecessor(),
 		Content:         func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
 		OpenRolledBack:  true,
 		Order:           d.runners.Order,
@@ -147,7 +148,7 @@ func (d *Daemon) describe(h *health.NodeReport) {
 	if d.kernel.Guard != nil {
 		h.Guard, h.Dropping = string(d.kernel.Guard.Kind()), d.kernel.KeepsDropping()
 	}
-	h.VRRP = d.runners.RoutersHere()
+	h.VRRP, h.Restarting = d.runners.RoutersHere(), d.runners.Restarting()
 	h.Conflicts, h.DuplicateIPs = d.conflicts.Reported(), d.conflicts.ReportedDuplicateIPs()
 	h.MACs, h.ClientMACs = d.resolver.Hardware()
 	if d.kernel.Hearing != nil {

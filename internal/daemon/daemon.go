@@ -19,6 +19,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/connections"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
+	"github.com/raftvip/raftvip/internal/daemon/inplace"
 	"github.com/raftvip/raftvip/internal/daemon/member"
 	"github.com/raftvip/raftvip/internal/daemon/reporting"
 	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
@@ -64,6 +65,7 @@ type Daemon struct {
 	watch      *systemd.Watchdog
 	beside     beside
 	succession succession
+	note       *inplace.Note // of the process that this one continues, or nil
 
 	connections *connections.Service // nil on a witness and without a cluster
 	knocker     *knock.Knocker       // likewise
@@ -107,6 +109,7 @@ func New(s configfile.Settings, env Env) (_ *Daemon, err error) {
 		}
 	}()
 	id, err := ownIdentity(d.data, c, logger)
+	d.takeNote(id.NodeID)
 	if !id.Witness {
 		if err := d.refuseRival(c); err != nil {
 			return nil, err
@@ -146,7 +149,7 @@ func New(s configfile.Settings, env Env) (_ *Daemon, err error) {
 func (d *Daemon) openKernel(guardKind string) (err error) {
 	d.kernel, err = d.env.Machine.OpenKernel(dataplane.Config{
 		Guard: guardKind, PinDir: d.initial.GuardPinDir, Journal: filepath.Join(d.data.Path(), dataplane.JournalFile),
-		Lease: store.LongestLease(d.initial.DataDir), Supervised: d.watch.Watched(), Log: d.log,
+		Lease: store.LongestLease(d.initial.DataDir), Carried: d.carried(), Supervised: d.watch.Watched(), Log: d.log,
 	})
 	if err != nil {
 		d.kernel = &dataplane.Kernel{}
@@ -161,13 +164,13 @@ func (d *Daemon) openKernel(guardKind string) (err error) {
 
 // openObservers builds the checks, hooks, announcers, routes, metrics and status page.
 func (d *Daemon) openObservers() {
-	d.checks = check.New(check.Config{Config: d.file.Config(), Links: d.env.Tracked, Logger: d.log, Ran: d.timings.CheckRan, Changed: &d.inputs, KeepsFiles: d.succession.awaited})
+	d.checks = check.New(check.Config{Config: d.file.Config(), Links: d.env.Tracked, Logger: d.log, Ran: d.timings.CheckRan, Changed: &d.inputs, KeepsFiles: d.succession.awaited || d.note != nil})
 	d.checks.Follow(d.file, &d.file.Applied)
 	d.observers = reporting.New(reporting.Config{
 		Log: d.log, File: d.file.Config, DataDir: d.data.Path(), Checks: d.checks, Node: d.node, Runners: d.runners, Timings: d.timings,
 		Routers: d.virtualRouters, Kernel: d.kernel.Routes, IsVirtual: d.isVirtual, Witness: d.kernel.Witness(), Service: d.env.Service,
 		Snapshots: &d.snapshots, Inputs: &d.inputs, OpenCloud: d.env.OpenCloud, RunHook: d.env.RunHook, Pair: d.tiebreak,
-		Passive: d.succession.awaited, KeepalivedReturns: keepalivedReturns, Mounted: d.env.Mounted,
+		Passive: d.succession.awaited || d.note != nil, KeepalivedReturns: keepalivedReturns, Mounted: d.env.Mounted,
 	})
 	if d.tiebreak != nil {
 		d.tiebreak.Observe(d.observers.Announcers, d.observers.HookProgress)

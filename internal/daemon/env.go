@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/daemon/inplace"
 	"github.com/raftvip/raftvip/internal/daemon/reporting"
 	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
 	"github.com/raftvip/raftvip/internal/dataplane"
@@ -46,6 +47,8 @@ type Env struct {
 	Mounted func() ([]string, error)
 	// ShuttingDown, which may be nil, reports whether the whole machine is stopping.
 	ShuttingDown func(context.Context) bool
+	// InPlace, if not nil, lets an owner restart without a move.
+	InPlace inplace.Host
 
 	// For the fields below, the zero value means the real machine.
 	Files    *config.Options

@@ -78,7 +78,7 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 		{"tie-breaker", phaseOwnership, infallible(d.tiebreak.Run)},
 		// Passing the vote takes a timeout. notify_stop does not wait for that, because the successor's hooks wait for notify_stop.
 		{"third vote", phaseAddresses, infallible(func(context.Context) { d.tiebreak.Leave(s.context(phaseConnections)) })},
-		{"ready", phaseOwnership, infallible(func(ctx context.Context) { d.signalReady(ctx, d.runners.HasTurned, ready); <-ctx.Done() })},
+		{"ready", phaseOwnership, infallible(func(ctx context.Context) { d.signalReady(ctx, d.isUp, ready); <-ctx.Done() })},
 	}
 	if k := d.kernel; !k.Witness() {
 		tasks = append(tasks,

@@ -16,11 +16,13 @@ const stopPoll = 10 * time.Millisecond
 // daemons may be restarting at once. A hand-over would then end its connections and promote a standby for nothing.
 func (d *Daemon) awaitStop(running context.Context, asked <-chan struct{}) {
 	defer d.stopping.Store(true)
+	d.resume(running)
 	select {
 	case <-running.Done():
 		return
 	case <-asked:
 	}
+	d.beforeStop(running)
 	if d.connections == nil {
 		return
 	}

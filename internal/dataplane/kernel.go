@@ -45,7 +45,10 @@ type Kernel struct {
 	VMACs       *VMACs
 	Keeper      *vip.Keeper // reconciles the addresses of all gates; set by Keep
 	Routes      route.Kernel
+	// Leftovers are the addresses that Open has found in the kernel. It has removed them, unless they are carried.
+	Leftovers []vip.Leftover
 
+	carried   []vip.Address // see InheritCarried
 	log       *slog.Logger
 	cleanedUp bool // see addressLifetime
 	fence     func(map[netip.Addr]int) error
@@ -88,6 +91,8 @@ type Config struct {
 	Journal       string // path of the journal
 	// Lease is the longest lease that a killed earlier process may still hold.
 	Lease time.Duration
+	// Carried is that of guard.Options. If the kernel confirms it, the addresses and routes of the last process stay.
+	Carried time.Duration
 	// Supervised means that a service manager kills a frozen daemon and cleans up after a dead one.
 	Supervised bool
 	Log        *slog.Logger
@@ -121,7 +126,7 @@ func Open(c Config) (_ *Kernel, err error) {
 	if err != nil {
 		return nil, err
 	}
-	options := guard.Options{Kind: kind, PinDir: c.PinDir, Logger: c.Log, Leftovers: ips(left), KeepIdleLinks: true}
+	options := guard.Options{Kind: kind, PinDir: c.PinDir, Logger: c.Log, Leftovers: ips(left), KeepIdleLinks: true, Carried: c.Carried}
 	if err := k.awaitLeases(options, c.Lease); err != nil {
 		return nil, fmt.Errorf("attach guard: %w", guardHint(err))
 	}
@@ -147,6 +152,14 @@ func Open(c Config) (_ *Kernel, err error) {
 	if k.Silences() {
 		k.VMACs.guard, k.fence = g, g.Fence
 	}
+	routes, err := route.Open(host)
+	if err != nil {
+		return nil, err
+	}
+	k.Routes, k.Leftovers, k.closers = routes, left, append(k.closers, routes.Close)
+	if k.Continues() {
+		return k, nil
+	}
 	removed, err := vip.RemoveLeftovers(k.Host, c.Journal, c.Log)
 	for _, l := range removed {
 		c.Log.Warn("removed an address that an earlier run left", "vip", l.Prefix.String(), "interface", l.Link)
@@ -154,11 +167,6 @@ func Open(c Config) (_ *Kernel, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("remove left-over addresses: %w", err)
 	}
-	routes, err := route.Open(host)
-	if err != nil {
-		return nil, err
-	}
-	k.Routes, k.closers = routes, append(k.closers, routes.Close)
 	also, err := routes.RemoveLeftovers()
 	for _, name := range also {
 		c.Log.Warn("removed a route or rule that an earlier run left", "item", name)
@@ -255,6 +263,9 @@ func (k *Kernel) awaitLeases(options guard.Options, longest time.Duration) error
 		return err
 	}
 	defer remains.Close()
+	if remains.Carries() {
+		return nil
+	}
 	began := boottime.Now()
 	if err := remains.Await(context.Background(), longest); err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,7 +59,7 @@ type follower struct {
 	overtaken, claims int
 
 	// inherited, if not nil, is what a predecessor has run for the first state.
-	inherited atomic.Pointer[done]
+	inherited atomic.Pointer[inherited]
 
 	commands sync.WaitGroup
 	// undone means that an overtaken command has ended. Even one that failed may have had its effect. The newer state's commands then run again.
@@ -163,7 +164,8 @@ func (f *follower) follow(running, ctx, final context.Context) {
 		}
 		now := f.nextState(first)
 		if ran := f.inherited.Load(); first && ran != nil {
-			d = *ran
+			d = ran.done
+			f.advance(now, func(p *progress) { maps.Copy(p.failures, ran.failures) })
 		}
 		if now.Last {
 			ctx = final

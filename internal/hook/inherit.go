@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 // This file passes the duty to run hooks from a predecessor on this machine, and to a successor. A role that goes on
@@ -16,6 +17,14 @@ type Inheritance struct {
 	// Unfinished are the positions of the commands that have ended with the predecessor, and must run again.
 	// A FIFO's script then gets the present states.
 	Unfinished map[config.Pos]bool
+	// failures are Reported.Failures. They stand, so that status goes on reporting them.
+	failures map[Subject]map[string]script.Result
+}
+
+// inherited is what a predecessor has run for the first state of a subject.
+type inherited struct {
+	done     done
+	failures map[string]script.Result
 }
 
 // covers reports whether the predecessor has reported a state.
@@ -57,7 +66,7 @@ func (h *Hooks) takeInherited(now Present) bool {
 	covered := h.inheritance.covers(now)
 	delete(h.inheritance.States, now.Subject)
 	if covered {
-		h.followers[now.Subject].inherited.Store(new(h.inheritance.done(now)))
+		h.followers[now.Subject].inherited.Store(&inherited{h.inheritance.done(now), h.inheritance.failures[now.Subject]})
 	}
 	return covered
 }

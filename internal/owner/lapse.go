@@ -17,18 +17,19 @@ const lapseGrace = time.Second
 // transition. It permits nothing: the node is a standby, and only decide opens the gate again. The
 // zero value means no lapse.
 //
-// Only beginLapse starts a lapse, and only resume and endLapse clear it. Owner lists those transitions.
+// Only beginLapse and Continue start a lapse, and only resume and endLapse clear it. Owner lists those transitions.
 //
 // Invariants of an active lapse:
 //   - Its fields do not change, so nothing extends the grace period.
 //   - term equals periods.term.
-//   - until is since plus lapseGrace with Config.Silent, and otherwise equals since.
+//   - until is since plus lapseGrace with Config.Silent, and otherwise equals since. A carried lapse ends with the carried lease.
 type lapse struct {
 	term         uint64        // the term in which the node last owned
 	since, until time.Duration // the start of the silence and the end of the grace period
 	pinned       bool          // leadership.pinned of that term
 	stoodIn      bool          // the lease was that of a stand-in
 	rival        bool          // the node has stood in for a routed peer, which may have owned in the same term
+	carried      bool          // the addresses answer under the lease of the last process
 }
 
 func (l lapse) active() bool { return l.until != 0 }
@@ -101,8 +102,10 @@ func (o *Owner) endLapse(why string) {
 
 // resume ends a lapse after which this node owns again.
 func (o *Owner) resume(term uint64) {
-	o.cfg.Log.Log(context.Background(), LevelTransition, "the lease has returned; the addresses answer again",
-		"term", term, "gap", RoundTime(o.cfg.Now()-o.lapse.since), "reason", o.periods.stopReason)
+	if !o.lapse.carried {
+		o.cfg.Log.Log(context.Background(), LevelTransition, "the lease has returned; the addresses answer again",
+			"term", term, "gap", RoundTime(o.cfg.Now()-o.lapse.since), "reason", o.periods.stopReason)
+	}
 	o.lapse, o.leader.since = lapse{}, o.cfg.Now()
 	o.reannounce = reannouncer{} // the Keeper announces when the gate opens, and once is enough
 }

@@ -65,6 +65,7 @@ func apiMove(m state.Move) api.Move {
 	return api.Move{
 		Seq: m.Seq, At: m.At, Group: m.Group, Term: m.Term, From: m.From, To: m.To, Reason: m.Reason, Cause: cause.Brief(m.Reason),
 		Gap: m.Gap.Seconds(), GapLeast: m.GapLeast.Seconds(), Loss: m.Loss, Outage: marks(cause.Outage), VRRP: marks(cause.VRRP), Overlap: marks(cause.Overlap),
+		Restart: marks(cause.Restart),
 		Failing: facts.Delays[cause.Failing].Seconds(), Hooks: facts.Delays[cause.Hooks].Seconds(), Delivery: facts.Delays[cause.Delivery].Seconds(),
 	}
 }

@@ -24,6 +24,8 @@ func (srv *Server) leases(w http.ResponseWriter, r *http.Request) {
 		api.Answer(w, nil, err)
 		return
 	}
+	srv.leaseStreams.Add(1)
+	defer srv.leaseStreams.Add(-1)
 	w.Header().Set("Content-Type", "application/jsonl")
 	out, flush := json.NewEncoder(w), http.NewResponseController(w)
 	timer := time.NewTimer(0)
@@ -52,3 +54,6 @@ func (srv *Server) leases(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 }
+
+// WatchesLeases reports whether a program, such as run-while-owner, follows this node's lease.
+func (srv *Server) WatchesLeases() bool { return srv.leaseStreams.Load() > 0 }

@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/owner"
+	"github.com/raftvip/raftvip/internal/policy/cause"
 	"github.com/raftvip/raftvip/internal/server/outage"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -295,7 +296,7 @@ func lossMove(s *state.State, group string, in api.LossRequest, own owner.Quorum
 	var before state.Move
 	for _, m := range s.Moves {
 		switch {
-		case m.Group != group, outage.Is(m), outage.IsVRRP(m), outage.IsOverlap(m), outage.IsLate(m):
+		case m.Group != group, outage.Is(m), outage.IsVRRP(m), outage.IsOverlap(m), outage.IsLate(m), cause.Of(m.Reason) == cause.Restart:
 		case m.Loss:
 			if m.At.After(in.At.Add(-lossSlack)) && m.At.Before(end) {
 				return state.Move{}, nil

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster"
@@ -142,6 +143,8 @@ type Server struct {
 	probing  sync.Mutex // one network probe at a time, to bound what a member can request
 	// observing is a semaphore for the running observations.
 	observing chan struct{}
+	// leaseStreams counts the running calls of leases.
+	leaseStreams atomic.Int64
 }
 
 // New makes a server. It answers once its routes are served; Leave and Reload are called

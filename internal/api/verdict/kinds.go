@@ -80,7 +80,7 @@ var (
 	DiskFull           = kind("disk-full", degraded, 0, hint.Plain("free space on the file system of its data directory"))
 	OwnAddressLost     = kind("own-address-lost", degraded, 0, hint.Plain("repair the network configuration of NODE; if the loss is intended, restart raftvip there"))
 	lvsNotRunning      = kind("lvs-not-running", degraded, 0, noFix)
-	keepalivedRuns     = kind("keepalived-runs", degraded, 0, hint.Plain("if keepalived has no other work, stop and disable it; otherwise give it a file of its own without those vrrp_instance blocks, because raftvip may read the present file; if those blocks have hooks, keepalived runs them as it stops, so restart raftvip right afterwards"))
+	keepalivedRuns     = kind("keepalived-runs", degraded, 0, hint.Plain("if keepalived has no other work, stop and disable it; otherwise give it a file of its own without those vrrp_instance blocks, because raftvip may read the present file; if those blocks have hooks, keepalived runs them as it stops, so run raftvip hook run right afterwards"))
 	vrrpNoOwner        = kind("vrrp-peer-no-owner", degraded, 5, noFix).fails("owner")
 	vrrpOwnerUnknown   = kind("vrrp-peer-owner-unknown", degraded, 6, noFix).fails("owner")
 	notRemoved         = kind("not-removed", degraded, 7, hint.Plain("only the guard keeps them silent; see the log of NODE, or take the interface down")).fails("address")

@@ -73,7 +73,7 @@ func (j *judge) leaderMayBeCutOff(silent api.Node) bool {
 // advisesRestart reports whether a problem has the fix of its kind, and that fix restarts the daemon of the problem's node.
 func advisesRestart(p api.Problem) bool {
 	k := kinds[p.Code]
-	return slices.Contains([]*Kind{masterHookFailed, hookFailed, guardOff, OwnAddressLost, LogOutputLost}, k) && p.Fix == k.fixFor(p.Node)
+	return slices.Contains([]*Kind{guardOff, OwnAddressLost, LogOutputLost}, k) && p.Fix == k.fixFor(p.Node)
 }
 
 // needsDaemonOf reports whether some address could be silent while the daemon of a node restarts.

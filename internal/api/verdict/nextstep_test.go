@@ -66,7 +66,7 @@ func TestHintSaysFirstThatARestartInterruptsClients(t *testing.T) {
 		"an ineligible standby":  {func(s *api.Status) { s.Groups[0].Nodes[1].Eligible = false }, []string{"lb1"}},
 		"a standby with no role": {func(s *api.Status) { s.Groups[0].Nodes[1] = api.GroupNode{Name: "lb2", Unselected: true} }, []string{"lb1"}},
 	} {
-		for _, k := range []*Kind{masterHookFailed, hookFailed, guardOff, OwnAddressLost, LogOutputLost} {
+		for _, k := range []*Kind{guardOff, OwnAddressLost, LogOutputLost} {
 			for _, node := range []string{"lb1", "lb2"} {
 				st, found := healthy(), List{}
 				tc.change(&st)

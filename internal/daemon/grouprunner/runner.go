@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -37,8 +38,10 @@ type Runner struct {
 	members *members
 	advice  *advice
 	history chan state.Command // entries that wait to be written to the history
-	stop    context.CancelFunc
-	ended   errgroup.Group // what runs until stop
+	// continued is set from continueTenure until the next history entry.
+	continued atomic.Bool
+	stop      context.CancelFunc
+	ended     errgroup.Group // what runs until stop
 	// stopRouting stops the VRRP routers. stopRecording stops the history writer.
 	stopRouting, stopRecording context.CancelFunc
 }
@@ -139,7 +142,7 @@ func (s *Set) open(t *Runner) {
 		Name: name, Group: g, Members: t.members, Gate: t.gates, Sink: t.sink, Keeper: t.Kept, Advice: t.advice,
 		Log: log, Now: boottime.Now,
 		Addresses: func(list *state.State) owner.Resolved { return s.placed(t, list) },
-		Record:    func(m state.Move) { s.write(t, state.Command{Move: &m}) },
+		Record:    func(m state.Move) { s.write(t, state.Command{Move: s.entryFor(t, m)}) },
 		Loss:      s.Loss,
 		Routed:    func() bool { return s.Node.Known().Pair.Tiebreak.Mode == state.TiebreakRouted },
 		Beat:      func() { s.Watchdog.Beat(t.ID) },
@@ -179,7 +182,7 @@ func (s *Set) Run(ctx, keeping, recording context.Context) error {
 		here := s.Node.Groups()
 		for _, id := range here {
 			t := s.get(id)
-			if t == nil || t.stop != nil {
+			if t == nil || t.stop != nil || s.awaitsElection(id) {
 				continue
 			}
 			if t.Owner == nil {
@@ -188,6 +191,7 @@ func (s *Set) Run(ctx, keeping, recording context.Context) error {
 			if t.Owner == nil {
 				continue
 			}
+			s.continueTenure(t)
 			s.run(ctx, keeping, recording, t, failed)
 		}
 		for _, t := range s.All() {

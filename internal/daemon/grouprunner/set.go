@@ -94,6 +94,7 @@ type Set struct {
 	undrained atomic.Bool
 	// tenancy is nil unless BePassive was called.
 	tenancy atomic.Pointer[tenancy]
+	restart restart
 	Parts
 	// ClusterChanged is notified when the replicated state or a leader has changed.
 	ClusterChanged wait.Signal
@@ -125,6 +126,7 @@ func (s *Set) Open(p Parts) {
 		s.logged = last.State
 	}
 	s.adoptSettings()
+	s.inheritCarried()
 	s.open(s.get(state.DefaultGroup))
 }
 
@@ -196,6 +198,9 @@ func (s *Set) Note(group, text string) {
 // none will be added: the owner has applied the address list of that version. Their probe ports
 // must be closed too.
 func (s *Set) Released(id string, version uint64, addresses []netip.Addr) bool {
+	if s.holdsCarried() {
+		return false
+	}
 	t := s.get(id)
 	if t == nil {
 		return true // nothing is ever owned here in that group

@@ -25,6 +25,7 @@ func (o *Observers) items() (out []route.Item, more bool) {
 	}
 	c := o.File()
 	o.takeLegacy(c)
+	o.takeCarried(c)
 	for _, a := range placement.Static(c) {
 		item := route.Item{Address: &a}
 		// Another node may have the same link-local address on another link, if the file says so.

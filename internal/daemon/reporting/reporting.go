@@ -63,7 +63,7 @@ type Config struct {
 	Mounted func() ([]string, error)
 	// Pair is unused without a cluster.
 	Pair Pair
-	// Passive leaves hooks, routes and announcements to keepalived until Succeed.
+	// Passive leaves hooks, routes and announcements to keepalived until Succeed, or as the last process has left them until Continue.
 	Passive bool
 	// KeepalivedReturns reports whether "raftvip migrate --undo" is starting keepalived.
 	KeepalivedReturns func() bool
@@ -109,6 +109,9 @@ type Observers struct {
 	legacy      atomic.Pointer[[]string]
 	inherited   []route.Item
 	inheritance chan hook.Inheritance // cap 1
+	// carried and kept are the same for Continue.
+	carried atomic.Pointer[carried]
+	kept    []route.Item
 }
 
 // New builds the observers and starts nothing.
@@ -124,7 +127,7 @@ func New(c Config) *Observers {
 		o.inheritance, o.Hooks.Inherit = make(chan hook.Inheritance, 1), o.awaitInheritance
 	}
 	if !c.Witness {
-		o.Routes = route.NewKeeper(route.Config{Kernel: c.Kernel, Wanted: o.items, Inherited: o.inheritedItems, Log: c.Log, Looked: o.Hooks.Wake, Told: func(all []route.Problem) {
+		o.Routes = route.NewKeeper(route.Config{Kernel: c.Kernel, Wanted: o.items, Inherited: o.inheritedItems, Kept: o.keptItems, Log: c.Log, Looked: o.Hooks.Wake, Told: func(all []route.Problem) {
 			c.Checks.Miss(missing(c.File(), all))
 		}})
 		c.Snapshots.Subscribe(routesSubscriber{o.Routes})

@@ -82,6 +82,8 @@ type NodeReport struct {
 	Knocks  []Knock `json:"knocks,omitempty"`
 	// Disks has the mount points of the shared disks that the node holds, by the name of the group.
 	Disks map[string][]string `json:"disks,omitempty"`
+	// Restarting is set while the node restarts in place. The other members delay their own stop for that.
+	Restarting bool `json:"restarting,omitempty"`
 	// What follows is for status only.
 	Program     string              `json:"program,omitempty"`
 	Drift       []string            `json:"drift,omitempty"`

@@ -47,6 +47,8 @@ const (
 	Overlap
 	// KeepalivedBack is the fault of a node that has left its addresses to a keepalived on its machine. They did not move.
 	KeepalivedBack
+	// Restart is no move: the owner's daemon has restarted in place.
+	Restart
 )
 
 // BackText is how a node reports the fault of KeepalivedBack.
@@ -94,6 +96,7 @@ var table = [...]struct {
 	VRRP:           {"VRRP: ", "other", Planned},
 	Overlap:        {"two owners: ", "other", Planned},
 	KeepalivedBack: {"fault of <word>: " + BackText, "fault", Planned},
+	Restart:        {"restart: ", "other", Planned},
 }
 
 var placeholder = regexp.MustCompile(`<word>|<text>`)

@@ -3,6 +3,7 @@ package daemontest
 import (
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -35,6 +36,7 @@ type kernel struct {
 	thawed      chan struct{}
 	routes      []string
 	connections connectionTable
+	carry       carry
 }
 
 func newKernel(p *process) *kernel {
@@ -89,6 +91,9 @@ func (p *process) OpenKernel(c dataplane.Config) (*dataplane.Kernel, error) {
 	p.w.mu.Unlock()
 	k := dataplane.Over(p.kernel, p.kernel, c.Log)
 	k.Guard, k.Hearing, k.Routes, k.Connections = p.kernel, busyLinks{}, routeTable{p.kernel}, connectionKernel{p.kernel, k.Links.Current}
+	if err == nil {
+		k.Leftovers, err = p.kernel.adopt(c)
+	}
 	return k, err
 }
 
@@ -98,6 +103,9 @@ func (k *kernel) evaluate() {
 	for _, a := range k.added {
 		group, armed := k.Group(a)
 		left := k.Deadline(group) - boottime.Now()
+		if k.carry.addrs[a] {
+			armed, left = true, k.carry.until-boottime.Now()
+		}
 		if armed && left > 0 {
 			next = min(next, left)
 		}
@@ -114,6 +122,7 @@ func (k *kernel) powerOff() {
 	k.p.w.mu.Lock()
 	defer k.p.w.mu.Unlock()
 	k.p.dead = true
+	k.carry = carry{}
 	clear(k.up)
 	k.evaluate()
 	k.added = nil
@@ -181,7 +190,11 @@ func (k *kernel) SetDeadline(group uint32, until time.Duration) {
 }
 
 func (k *kernel) Arm(group uint32, addrs []netip.Addr) (err error) {
-	k.call(func() { err = k.Guard.Arm(group, addrs) })
+	k.call(func() {
+		if err = k.Guard.Arm(group, addrs); err == nil {
+			maps.DeleteFunc(k.carry.addrs, func(a netip.Addr, _ bool) bool { return slices.Contains(addrs, a) })
+		}
+	})
 	return err
 }
 

@@ -63,6 +63,8 @@ type Machine struct {
 	SlowTables atomic.Bool
 	// Keepalived are the keepalived processes on the machine.
 	Keepalived []keepalived.Process
+	// NotInPlace, unless it is "", is why the machine rules a restart in place out.
+	NotInPlace string
 	// Log, if not nil, receives the daemon's log in place of the world's trace.
 	Log io.Writer
 

@@ -30,6 +30,10 @@ type process struct {
 	// ended is closed when all goroutines have returned, and err is set.
 	ended chan struct{}
 	err   error
+	// ready is closed when the daemon has told systemd so.
+	ready chan struct{}
+	// restarting means that term is a part of a restart, and exited that the daemon has left its addresses in place.
+	restarting, exited atomic.Bool
 
 	// The fields below are guarded by w.mu.
 
@@ -41,15 +45,14 @@ type process struct {
 	control, page *listener
 }
 
-// Start waits for the end of the last daemon, and starts one on a fresh kernel. It returns when
+// Start waits for the end of the last daemon, and starts one. The kernel is fresh, unless it carries a lease. It returns when
 // the daemon runs, waits for something that it lacks, or has failed.
 func (m *Machine) Start() {
 	if m.process != nil {
 		<-m.process.ended
-		m.process.kernel.powerOff()
 	}
-	p := &process{Machine: m, ended: make(chan struct{})}
-	p.kernel = newKernel(p)
+	p := &process{Machine: m, ended: make(chan struct{}), ready: make(chan struct{})}
+	p.kernel = m.kernelFor(p)
 	var running, starting context.Context
 	running, p.term = context.WithCancel(context.Background())
 	starting, p.started = context.WithCancel(context.Background())
@@ -76,13 +79,14 @@ func (p *process) run(ctx context.Context) error {
 		Inspector: inspector{p}, Service: service{p}, Units: &p.Units, Sockets: &p.Units, Knocks: knocks{p.Machine}, Cards: cardHost{p},
 		Files:   &config.Options{HostName: p.Name, FS: syntax.Rooted(&p.files)},
 		Tracked: p.Tracked, Tiebreak: tiebreak.Env{Network: p.frames(), Register: registerClient{p}, IsCard: p.isCard, WatchArrivals: p.watchArrivals},
-		PauseClock: p.clock.now, OpenCloud: p.openCloud, Mounted: p.Disks.list,
+		PauseClock: p.clock.now, OpenCloud: p.openCloud, Mounted: p.Disks.list, InPlace: inPlaceHost{p},
 	}
 	if p.w.Hosting != nil {
 		env.RunHook = hostedHooks{p}
 	} else if p.RunHook != nil {
 		env.RunHook = ownHooks{p}
 	}
+	ready := sync.OnceFunc(func() { close(p.ready) })
 	for {
 		d, err := daemon.Start(ctx, configfile.Settings{ConfigPath: p.ConfigPath, DataDir: p.Dir, Program: "test"}, env, nil)
 		if err != nil {
@@ -90,7 +94,7 @@ func (p *process) run(ctx context.Context) error {
 		}
 		p.daemon.Store(d)
 		p.started()
-		if err := d.Run(ctx, nil); !d.Again() || ctx.Err() != nil {
+		if err := d.Run(ctx, ready); !d.Again() || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -177,9 +181,12 @@ func (m *Machine) Stop() {
 // Kill is kill -9. The kernel keeps the addresses, and the guard silences them at the end of the lease.
 func (m *Machine) Kill() {
 	synctest.Wait()
-	if !m.Running() {
-		return
+	if m.Running() {
+		m.killNow()
 	}
+}
+
+func (m *Machine) killNow() {
 	copied := m.Dir + ".killed"
 	m.w.must(m.CopyDir(copied))
 	m.w.mu.Lock()
