@@ -42,7 +42,7 @@ func TestCloudCaseRedisKeepsAcknowledgedWrites(t *testing.T) {
 				"--token-file - --now", "--token-file - --now && raftvip tiebreak set exec:lab").Replace(command)
 		},
 	}, byRaftvip)
-	for _, work := range []string{"systemctl restart raftvip", "raftvip transfer", "raftvip drain && raftvip undrain"} {
+	for _, work := range []string{stopAndStart, "raftvip transfer", "raftvip drain && raftvip undrain"} {
 		if d.lostWrites(client, work) > 0 {
 			t.Fail()
 		}

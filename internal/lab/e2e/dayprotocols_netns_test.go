@@ -152,15 +152,17 @@ func startDayBackend(t *testing.T, on *netlab.Host) *dayBackend {
 	mux := http.NewServeMux()
 	mux.Handle("/", b)
 	mux.HandleFunc("/slow", func(http.ResponseWriter, *http.Request) { time.Sleep(slowRequest) })
-	mux.Handle("/echo", websocket.Handler(func(c *websocket.Conn) {
-		for text := ""; c.SetDeadline(time.Now().Add(2*longPatience)) == nil; {
-			if websocket.Message.Receive(c, &text) != nil || websocket.Message.Send(c, text) != nil {
-				return // the client reports it
-			}
-		}
-	}))
+	mux.Handle("/echo", websocket.Handler(echoMessages))
 	serveBackend(t, on, mux)
 	return b
+}
+
+func echoMessages(c *websocket.Conn) {
+	for text := ""; c.SetDeadline(time.Now().Add(2*longPatience)) == nil; {
+		if websocket.Message.Receive(c, &text) != nil || websocket.Message.Send(c, text) != nil {
+			return // the client reports it
+		}
+	}
 }
 
 func (b *dayBackend) ServeHTTP(w http.ResponseWriter, r *http.Request) {

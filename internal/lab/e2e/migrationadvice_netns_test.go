@@ -50,9 +50,9 @@ func TestMigrationCaseOfAKeepalivedThatRunsAgain(t *testing.T) {
 	f.prints(lb1, "journalctl -u keepalived", "Entering MASTER STATE")
 	f.awaitPageFrom(lb1)
 
-	f.prints(lb1, "raftvip status", "restart raftvip right afterwards")
+	f.prints(lb1, "raftvip status", "run raftvip hook run right afterwards")
 	f.servesThrough("the hint", 3*time.Second, func() {
-		f.run(lb1, "systemctl disable --now keepalived; systemctl restart raftvip")
+		f.run(lb1, "systemctl disable --now keepalived; raftvip hook run")
 		f.awaitHealthyPair()
 		f.awaitPageFrom(lb1)
 		f.keepsServing(lb1)
@@ -100,7 +100,7 @@ fi
 				f.waitOwner(documentedVIP, m)
 				f.eventually("the client to connect", f.connectToWeb)
 				f.unnoticed("the restart of "+m.Name, documentedVIP, func() {
-					f.says(m, "rm -f /run/released && systemctl restart raftvip && touch /run/released && cat /run/released", "STOP with web inactive")
+					f.says(m, "rm -f /run/released && "+stopAndStart+" && touch /run/released && cat /run/released", "STOP with web inactive")
 					f.awaitHealthyPair()
 				})
 			}

@@ -51,7 +51,7 @@ func TestMigrationCaseOfAHookThatStopsPostgreSQL(t *testing.T) {
 				old, next := pair[0], pair[1]
 				f.waitOwner(documentedVIP, old)
 				f.eventually("a write on "+old.Name, func() error { return write(documentedVIP.String()) })
-				f.run(old, "systemctl restart raftvip")
+				f.run(old, stopAndStart)
 				f.waitOwner(documentedVIP, next)
 				f.eventually("a write on "+next.Name, func() error { return write(documentedVIP.String()) })
 				f.awaitHealthyPair()

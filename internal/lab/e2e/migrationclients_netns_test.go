@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/net/websocket"
+
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -107,8 +109,12 @@ func (f *fleet) startBalancers() {
 	f.runAll("systemctl start haproxy")
 }
 
-// serveStream sends without end, or acknowledges each chunk of an upload with a byte.
+// serveStream sends without end, acknowledges each chunk of an upload with a byte, or echoes a websocket.
 func serveStream(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == "/echo" {
+		websocket.Handler(echoMessages).ServeHTTP(w, r)
+		return
+	}
 	control, chunk := http.NewResponseController(w), make([]byte, streamChunk)
 	for err := control.EnableFullDuplex(); err == nil; {
 		reply := chunk

@@ -3,6 +3,7 @@ package e2e
 import (
 	"time"
 
+	"github.com/raftvip/raftvip/internal/daemon/inplace"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -44,6 +45,7 @@ func recipeEvents() []recipeEvent {
 			{name: "the service returns", do: onService("start"), outage: plannedOutage},
 		}},
 		{"restart", both, []eventStep{{name: "the service restarts", do: onService("restart"), outage: failureOutage}}},
+		{"daemon", own, []eventStep{{name: "the owner's daemon restarts", do: (*site).restartInPlace, outage: plannedOutage, harmless: true}}},
 		{"transfer", own, []eventStep{{name: "transfer and back", do: (*site).transferAndBack, outage: plannedOutage, quiet: true}}},
 		{"drain", own, []eventStep{{name: "drain and undrain", do: (*site).drainAndUndrain, outage: plannedOutage}}},
 		{"reboot", both, []eventStep{{name: "rolling reboot", do: (*site).rebootBoth, outage: failureOutage}}},
@@ -68,6 +70,12 @@ func (s *site) crashService() {
 	// systemctl reports an error if a process of the unit has gone before its turn.
 	s.run(s.first, "pid=$(systemctl show -P MainPID "+s.recipe.service+") && test $pid -gt 0 && "+
 		"{ systemctl kill --signal KILL "+s.recipe.service+" || ! kill -0 $pid; }")
+}
+
+func (s *site) restartInPlace() {
+	s.run(s.first, restartRaftvip)
+	s.prints(s.first, "journalctl --no-pager -u raftvip", "continued the last process")
+	time.Sleep(2 * inplace.Timeout) // until a failover is quick again
 }
 
 // operatorsPause is the time between two commands of an operator.

@@ -46,7 +46,7 @@ func (s *site) restartDuringCopy() {
 	copied := time.Now()
 	s.run(s.first, "systemctl start raftvip")
 	s.prints(s.first, "redis-admin info persistence | grep ^loading:", "loading:1")
-	s.run(s.second, "systemctl restart raftvip")
+	s.run(s.second, stopAndStart)
 	s.prints(s.first, "journalctl --no-pager -u raftvip", "LOADING")
 	s.awaitServed()
 	s.t.Logf("excused, because the page says that writes after the copy are lost: at most %d keys", s.client.(*redisClient).forget(copied))

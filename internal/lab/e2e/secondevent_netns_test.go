@@ -22,7 +22,7 @@ func TestRecipeSecondEventDuringARestart(t *testing.T) {
 			for _, second := range []*dayEvent{losePower, stopService} {
 				d.duringRestart(second.name+" on the peer", func() error { return second.do(d, d.second) })
 			}
-			d.restartDaemon()
+			d.stopDaemon()
 			d.restartBesideOwnClient()
 			d.interruptWithEditedFile("stop", `sed -i 's/\b80\b/81/' `)
 			d.interruptWithEditedFile("restart", "echo broken >>")
@@ -58,10 +58,10 @@ func (d *day) duringRestart(what string, second func() error) {
 	must(d.t, err)
 }
 
-// restartDaemon drains for longer than the watchdog's limit.
-func (d *day) restartDaemon() {
+// stopDaemon drains for longer than the watchdog's limit.
+func (d *day) stopDaemon() {
 	websocket := d.openWebsocket(false)
-	d.run(d.first, "raftvip set --drain 25s && systemctl restart --no-block raftvip && sleep 13")
+	d.run(d.first, "raftvip set --drain 25s && systemctl stop --no-block raftvip && sleep 13")
 	must(d.t, errors.Join(websocket.exchange(), websocket.Close()))
 	d.run(d.first, "systemctl start raftvip")
 }

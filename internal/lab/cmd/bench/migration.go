@@ -21,7 +21,7 @@ const (
 	countHook      = "/usr/local/bin/count"
 )
 
-// A daemonChange replaces the daemons of a pair that keepalived has served, the backup's first.
+// A daemonChange replaces daemons of a pair that keepalived has served.
 type daemonChange struct {
 	Event string          `json:"event"`
 	Gaps  []time.Duration `json:"gaps_ns"`
@@ -147,7 +147,11 @@ func (changes migrationResults) write(out io.Writer) {
 }
 
 func (changes migrationResults) table() *grid {
-	t := table("on the backup, then on the master", "trials", "gap", "hooks in a trial", "both commands take")
+	return changeTable(changes, "on the backup, then on the master", "both commands take")
+}
+
+func changeTable(changes []*daemonChange, where, takes string) *grid {
+	t := table(where, "trials", "gap", "hooks in a trial", takes)
 	for _, c := range changes {
 		if trials := len(c.Gaps); trials > 0 {
 			t.add(c.Event, fmt.Sprint(trials), pair(trial.Summarize(c.Gaps)), fmt.Sprintf("%.3g", float64(c.Hooks)/float64(trials)), pair(trial.Summarize(c.Took)))

@@ -18,7 +18,7 @@ import (
 
 // sectionNames are what a run consists of, in this order.
 var sectionNames = []string{
-	"gaps", pairSection, "moves", "connections", "service", restartSection, reactionSection, pacemakerSection, "cloud", routedSection, migrationSection,
+	"gaps", pairSection, "moves", "connections", "service", restartSection, reactionSection, pacemakerSection, "cloud", routedSection, migrationSection, daemonSection,
 	"elections", "loss", "link", "addresses", "load", "idle", "groups", "scale", "growth", "size", tablesSection, interfacesSection,
 }
 

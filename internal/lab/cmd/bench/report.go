@@ -34,6 +34,7 @@ type report struct {
 	Cloud       cloudResults      `json:"cloud,omitempty"`
 	Routed      routedGaps        `json:"routed,omitzero"`
 	Migration   migrationResults  `json:"migration,omitempty"`
+	Daemon      daemonRestarts    `json:"daemon,omitempty"`
 
 	Gaps      []gap            `json:"gaps,omitempty"`
 	Elections []election       `json:"elections,omitempty"`

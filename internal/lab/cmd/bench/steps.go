@@ -143,6 +143,9 @@ func (b *bench) steps() ([]step, error) {
 	if b.has(migrationSection) {
 		add(b.migrationSteps()...)
 	}
+	if b.has(daemonSection) {
+		add(b.daemonSteps()...)
+	}
 	if b.has("elections") {
 		add(b.moreElections(b.elections, sofar))
 	}

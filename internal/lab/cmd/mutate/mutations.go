@@ -42,6 +42,11 @@ var mutations = []mutation{
 		simulate, `P1 violated.*`,
 	},
 	{
+		"sim-P1", "a carried lease ends before its node releases the voters",
+		"cluster/group/fence.go", "f.endCarriedLocked()\n\tf.silenceLocked(term)", "f.silenceLocked(term)",
+		unit + "./cluster/group -run ^TestSimulationOfRestartsInPlaceKeepsOneOwner$", `P1 violated.*`,
+	},
+	{
 		"sim-P2", "a witness stands for election when it alone has the newest log",
 		"cluster/group/steer.go", "t.steer.aheadAt.Store(int64(t.fence.now()))", "",
 		inSimulation + "-seed 3 -faults 30 -only write", `P2: .*`,
@@ -58,7 +63,7 @@ var mutations = []mutation{
 	},
 	{
 		"sim-P5", "a move is written into the history",
-		"internal/daemon/grouprunner/runner.go", "s.write(t, state.Command{Move: &m})", "",
+		"internal/daemon/grouprunner/runner.go", "s.write(t, state.Command{Move: s.entryFor(t, m)})", "",
 		simulate, `P5: .*`,
 	},
 	{
@@ -78,7 +83,7 @@ var mutations = []mutation{
 	},
 	{
 		"promises", "a move is written into the history",
-		"internal/daemon/grouprunner/runner.go", "s.write(t, state.Command{Move: &m})", "",
+		"internal/daemon/grouprunner/runner.go", "s.write(t, state.Command{Move: s.entryFor(t, m)})", "",
 		inGuest + "promises -run ^TestPromisesHoldWithEveryGuard$/bpf-clsact/P5", `\S+ explains \d of \d moves`,
 	},
 	{

@@ -72,9 +72,12 @@ func main() {
 	}
 }
 
+// restartInPlace names the round of that fault.
+const restartInPlace = "restart in place"
+
 func run(ctx context.Context, o options) error {
-	if o.pair && o.only != "" {
-		return errors.New("-only does not work with -pair")
+	if o.pair && o.only != "" && o.only != restartInPlace {
+		return fmt.Errorf("with -pair, -only takes only %q", restartInPlace)
 	}
 	if o.routed && !o.pair {
 		return errors.New("-routed needs -pair")

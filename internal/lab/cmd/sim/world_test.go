@@ -67,6 +67,8 @@ type world struct {
 	step int
 	// losses counts the nodes that were killed to check P7.
 	losses int
+	// carried counts the restarts that were in place.
+	carried int
 	// witnessElected says whether the witness has become a leader since the last such loss.
 	witnessElected bool
 	// connections is how many had been made when the nodes last settled.
@@ -93,6 +95,8 @@ func TestNodes(t *testing.T) {
 		for w.settle(); w.step < *howMany; w.settle() {
 			hung.Reset(roundWithin)
 			switch plain, hidden, disks := selected(faults), selected(hiddenFaults, soleFaults), selected(diskRounds); {
+			case *only == restartInPlace:
+				w.restartRound()
 			case *asRouted:
 				w.routedRound()
 			case *asPair:
@@ -107,10 +111,16 @@ func TestNodes(t *testing.T) {
 				w.fail("no fault has %q in its name", *only)
 			}
 		}
+		for i := 0; *only == "" && i < *howMany/restartShare; i++ {
+			hung.Reset(roundWithin)
+			w.restartRound()
+			w.settle()
+		}
 		if w.Net.Traffic().Datagrams == 0 {
 			w.fail("the nodes have exchanged no datagram")
 		}
-		w.end(0, "%d nodes, %d faults, %d further losses, %d writes and %d takes in %v", len(w.nodes), w.step, w.losses, w.commits.count, w.Takeovers(), time.Since(began).Round(time.Second))
+		w.end(0, "%d nodes, %d faults, %d restarts in place, %d further losses, %d writes and %d takes in %v",
+			len(w.nodes), w.step, w.carried, w.losses, w.commits.count, w.Takeovers(), time.Since(began).Round(time.Second))
 	})
 }
 
