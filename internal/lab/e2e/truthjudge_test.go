@@ -22,8 +22,6 @@ const (
 	entryLeads, entryLags = 15 * time.Second, 3 * time.Second
 	// figuresDiffer is by how much two figures for one moment can differ, because each comes from a poll.
 	figuresDiffer = 2 * time.Second
-	// relayedWithin is how late a standby can get the owner's report.
-	relayedWithin = time.Second
 )
 
 // A period lies between two times since the beginning of an account.
@@ -85,16 +83,6 @@ const (
 )
 
 var blindSpots = []blindSpot{untrackedFault, passesEarly, secondLink, unwitnessed, movePending}
-
-// The history is known to have these omissions. docs/known-issues.md lists them in these words.
-const (
-	omitsDelivery  blindSpot = "In a cloud, `history` on a node that was off states a shorter outage than its peer's does"
-	omitsShortStay blindSpot = "`history` has two moves within a second, but not the outage between them"
-	omitsBeginning blindSpot = "An outage in `history` begins up to a second late"
-	omitsStandIn   blindSpot = "`history` says that a node had not served, although it had the addresses"
-)
-
-var omissions = []blindSpot{omitsDelivery, omitsShortStay, omitsBeginning, omitsStandIn}
 
 type blindPeriod struct {
 	period
@@ -238,22 +226,9 @@ func (a account) missedMoves(node string) (all []untruth) {
 			unused = slices.Delete(unused, i, i+1)
 			continue
 		}
-		u := untruth{text: fmt.Sprintf("a missed move: the client reached %s at %.1f s, but the history of %s lacks that", seen.machine, seen.at.Seconds(), node)}
-		if a.endsUnservedStandIn(node, seen) {
-			u.excuse = omitsStandIn
-		}
-		all = append(all, u)
+		all = append(all, untruth{text: fmt.Sprintf("a missed move: the client reached %s at %.1f s, but the history of %s lacks that", seen.machine, seen.at.Seconds(), node)})
 	}
 	return all
-}
-
-// endsUnservedStandIn reports whether a node's history has, just after an arrival, the hand-over of that machine for its failed service.
-func (a account) endsUnservedStandIn(node string, seen arrival) bool {
-	return slices.ContainsFunc(a.history[node], func(m api.Move) bool {
-		relayed := strings.HasPrefix(m.Reason, "handed over by "+seen.machine+", which led without owning")
-		lackedService := strings.Contains(m.Reason, " is down on "+seen.machine)
-		return relayed && lackedService && period{seen.at, seen.at + entryLags}.has(m.At.Sub(a.began))
-	})
 }
 
 // understatedGaps finds the gaps at a move of which the history accounts for less than half.
@@ -267,52 +242,13 @@ func (a account) understatedGaps(node string) (all []untruth) {
 			text := fmt.Sprintf("an understated gap: no service %v, but the history of %s accounts for %v; the client's requests were up to %v apart",
 				gap, node, stated, a.longestPause(gap))
 			u := untruth{gap, text, a.blindSpotFor(gap, gap.length()/2-stated)}
-			switch {
-			case slices.ContainsFunc(a.history[node], func(m api.Move) bool { return a.isUnwitnessed(m, near) }):
+			if slices.ContainsFunc(a.history[node], func(m api.Move) bool { return a.isUnwitnessed(m, near) }) {
 				u.excuse = unwitnessed
-			case stated+a.shortStay(node, near) >= gap.length()/2:
-				u.excuse = omitsShortStay
-			case stated+a.lateBeginning(node, gap) >= gap.length()/2:
-				u.excuse = omitsBeginning
-			case a.inCloud && a.wasDown(node, near) && a.mostStated(near) >= gap.length()/2:
-				u.excuse = omitsDelivery
 			}
 			all = append(all, u)
 		}
 	}
 	return all
-}
-
-// shortStay returns for how long a node owned within a period, if it took over without its service and left within notableGap.
-func (a account) shortStay(node string, p period) time.Duration {
-	moves := slices.SortedFunc(slices.Values(a.history[node]), func(a, b api.Move) int { return a.At.Compare(b.At) })
-	for i := 1; i < len(moves); i++ {
-		stay := period{moves[i-1].At.Sub(a.began), moves[i].At.Sub(a.began)}
-		leftForService := moves[i-1].To != "" && strings.Contains(moves[i].Reason, " is down on "+moves[i-1].To)
-		if leftForService && p.has(stay.from) && p.has(stay.to) && stay.length() < notableGap {
-			return stay.length()
-		}
-	}
-	return 0
-}
-
-// lateBeginning returns how much later than a gap its outage begins in the history, if that is within relayedWithin.
-func (a account) lateBeginning(node string, gap period) time.Duration {
-	for _, m := range a.history[node] {
-		at := m.At.Sub(a.began)
-		if m.Outage && gap.has(at) && at-gap.from <= relayedWithin {
-			return at - gap.from
-		}
-	}
-	return 0
-}
-
-// mostStated returns the largest part of a period for which any node's history accounts.
-func (a account) mostStated(p period) (most time.Duration) {
-	for _, history := range a.history {
-		most = max(most, total(a.figuresWithin(p, history)))
-	}
-	return most
 }
 
 // longestPause returns the longest time between two requests of a period. It shows whether the test itself has stalled.
@@ -438,7 +374,7 @@ func (t *truthTally) judge(a account) error {
 
 func (t *truthTally) String() string {
 	text := fmt.Sprintf("truth: %.1f s of outage judged, %.1f s of them excused; %d moves, %d verdicts", t.judged.Seconds(), t.excused.Seconds(), t.moves, t.verdicts)
-	for _, spot := range slices.Concat(blindSpots, omissions) {
+	for _, spot := range blindSpots {
 		times := len(slices.DeleteFunc(slices.Clone(t.applied), func(s blindSpot) bool { return s != spot }))
 		text += fmt.Sprintf("\nexcuse applied %d times: %s", times, spot)
 	}

@@ -86,13 +86,10 @@ func TestJudgeOfStatusAndHistory(t *testing.T) {
 }
 
 func TestManualListsEveryExcuseOfTheJudge(t *testing.T) {
-	for name, spots := range map[string][]blindSpot{"docs/monitoring.md": blindSpots, "docs/known-issues.md": omissions} {
-		page := string(get[[]byte](t)(os.ReadFile(filepath.Join(repository, name))))
-		for _, spot := range spots {
-			isRow, isEntry := strings.Contains(page, "| "+string(spot)+" |"), strings.Contains(page, "- **"+string(spot)+".**")
-			if !isRow && !isEntry {
-				t.Errorf("%s has no entry for %q", name, spot)
-			}
+	page := string(get[[]byte](t)(os.ReadFile(filepath.Join(repository, "docs/monitoring.md"))))
+	for _, spot := range blindSpots {
+		if !strings.Contains(page, "| "+string(spot)+" |") {
+			t.Errorf("docs/monitoring.md has no row for %q", spot)
 		}
 	}
 }
@@ -105,74 +102,6 @@ func TestOnlyAnUnwatchedAddressAloneIsExcused(t *testing.T) {
 	} {
 		if namesAlone(reason, furtherLANsVIP) != want {
 			t.Errorf("%q: want %v", reason, want)
-		}
-	}
-}
-
-func TestJudgeExcusesOnlyTheKnownOmissions(t *testing.T) {
-	began := time.Now()
-	at := func(ms time.Duration) time.Time { return began.Add(ms * time.Millisecond) }
-	stay := func(until time.Duration, reason string) []api.Move {
-		return []api.Move{{To: "lb2", At: at(1300), Gap: 0.3}, {To: "lb1", At: at(until), Reason: reason}}
-	}
-	outageFrom := func(from time.Duration) []api.Move {
-		return []api.Move{{From: "lb1", At: at(from), Outage: true, Gap: 0.3}}
-	}
-	bare, delivered := []api.Move{{To: "lb2", At: at(1300)}}, []api.Move{{To: "lb2", At: at(1300), Delivery: 1}}
-	const down = "service haproxy is down on lb2"
-	for _, c := range []struct {
-		name             string
-		own, peer        []api.Move
-		inCloud, wasDown bool
-		want             blindSpot
-	}{
-		{name: "a short stay without the service", own: stay(2000, down), want: omitsShortStay},
-		{name: "a stay of a second", own: stay(2300, down)},
-		{name: "a stay that explains too little", own: stay(1400, down)},
-		{name: "a stay that ends for another reason", own: stay(2000, "lb1 has a higher priority")},
-		{name: "an outage that begins half a second late", own: outageFrom(1500), want: omitsBeginning},
-		{name: "an outage that begins over a second late", own: outageFrom(2100)},
-		{name: "an outage that ends early", own: outageFrom(1100)},
-		{name: "only the peer has the provider's delay", own: bare, peer: delivered, inCloud: true, wasDown: true, want: omitsDelivery},
-		{name: "the peer lacks it too", own: bare, peer: bare, inCloud: true, wasDown: true},
-		{name: "the node was running", own: bare, peer: delivered, inCloud: true},
-		{name: "there is no provider", own: bare, peer: delivered, wasDown: true},
-	} {
-		a := account{
-			began: began, inCloud: c.inCloud, history: map[string][]api.Move{"lb1": c.own, "lb2": c.peer},
-			requests: []requestResult{{at: time.Second, err: errors.New("refused")}, {at: 2400 * time.Millisecond}},
-			arrivals: []arrival{{1300 * time.Millisecond, "lb2"}},
-		}
-		if c.wasDown {
-			a.verdicts = map[string][]saidVerdict{"lb1": {{period{time.Second, time.Second}, noDaemon}}}
-		}
-		if got := a.understatedGaps("lb1"); len(got) != 1 || got[0].excuse != c.want {
-			t.Errorf("%s: got %v, want one finding with the excuse %q", c.name, got, c.want)
-		}
-	}
-}
-
-func TestJudgeExcusesOnlyTheMissedMoveOfAnUnservedStandIn(t *testing.T) {
-	began := time.Now()
-	const relayed, down = "handed over by lb1, which led without owning: ", "service haproxy is down on lb1"
-	for _, c := range []struct {
-		name   string
-		at     time.Duration
-		reason string
-		want   blindSpot
-	}{
-		{"the stand-in hands back", 6 * time.Second, relayed + down, omitsStandIn},
-		{"it hands back much later", 9 * time.Second, relayed + down, ""},
-		{"the entry precedes the arrival", 4 * time.Second, relayed + down, ""},
-		{"it had its service", 6 * time.Second, relayed + "lb2 has a higher priority", ""},
-		{"an ordinary hand-over", 6 * time.Second, down, ""},
-	} {
-		a := account{
-			began: began, arrivals: []arrival{{5300 * time.Millisecond, "lb1"}},
-			history: map[string][]api.Move{"lb1": {{From: "lb2", To: "lb2", At: began.Add(c.at), Reason: c.reason}}},
-		}
-		if got := a.missedMoves("lb1"); len(got) != 1 || got[0].excuse != c.want {
-			t.Errorf("%s: missedMoves = %v, want one finding with the excuse %q", c.name, got, c.want)
 		}
 	}
 }
