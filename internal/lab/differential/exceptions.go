@@ -26,6 +26,7 @@ const (
 	unwritableDisk
 	reconnection
 	flappingLink
+	returnedLink
 	rejoinedOwners
 
 	// A register waits where VRRP guesses.
@@ -46,7 +47,7 @@ func (e exception) String() string {
 		lostPeerAndGateway: "lost-peer-and-gateway", loneStart: "lone-start", portWithoutArbiter: "port-without-arbiter",
 		partialGroup: "partial-group", deafSurvivor: "deaf-survivor", thirdMachine: "third-machine",
 		interruptedChange: "interrupted-change", laggingGateway: "lagging-gateway", slowDisk: "slow-disk", unwritableDisk: "unwritable-disk",
-		reconnection: "reconnection", flappingLink: "flapping-link", rejoinedOwners: "rejoined-owners",
+		reconnection: "reconnection", flappingLink: "flapping-link", returnedLink: "returned-link", rejoinedOwners: "rejoined-owners",
 		lostRegister: "lost-register", peerHasVote: "peer-has-vote", unwritableVote: "unwritable-vote",
 		filteredProbes: "filtered-probes", unrankedProbes: "unranked-probes", lostProbes: "lost-probes",
 	}[e]
@@ -132,6 +133,7 @@ func (j *judge) waitsOnLAN(a *address, node int) exceptions {
 		unwritableDisk.when(j.unwritable[node].within(diskRetest) && c.hasPeer() || cannotStart(node)) |
 		reconnection.when(short && justMet) |
 		flappingLink.when(short && time.Since(j.flappedAt) < linksEvery) |
+		returnedLink.when(time.Since(j.repluggedAt[node]) < previousOwnerFirst && a.lastOwner != node) |
 		filteredProbes.when(j.hindered.within(retest) && a.lastOwner != node) |
 		unrankedProbes.when(peerHasGroup && c.advertsDropped && !c.hasPeer())
 }

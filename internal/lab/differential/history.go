@@ -24,6 +24,9 @@ const startSyncs = 10
 // linksEvery is how often a daemon reads its links at most.
 const linksEvery = 100 * time.Millisecond
 
+// previousOwnerFirst is how long a standby whose link has returned waits for the previous owner.
+const previousOwnerFirst = 3 * time.Second
+
 // A history is what the exceptions need to know of the past.
 type history struct {
 	c *conditions
@@ -48,6 +51,8 @@ type history struct {
 	// rewiredAt is when a link or a node last failed or returned, and rejoinedAt when a link did between two owners.
 	// flappedAt is when a carrier returned within linksEvery of rewiredAt.
 	rejoinedAt, rewiredAt, flappedAt time.Time
+	// repluggedAt is when a carrier of a node last returned.
+	repluggedAt [2]time.Time
 	// settings counts the runs of "tiebreak set". interrupted means that the daemons have been apart since one.
 	settings    int
 	interrupted bool
@@ -86,6 +91,11 @@ func (h *history) note(before *conditions) {
 		h.met[node] = !c.nodes[node].down && (h.met[node] || before.hasPeer() && time.Since(h.rewiredAt) > time.Second)
 		if !before.carrier(node, 0) && c.carrier(node, 0) && time.Since(h.rewiredAt) < linksEvery {
 			h.flappedAt = time.Now()
+		}
+		for link := range c.nodes[node].ports {
+			if !before.carrier(node, link) && c.carrier(node, link) {
+				h.repluggedAt[node] = time.Now()
+			}
 		}
 		if before.nodes[node].ports != c.nodes[node].ports || before.isolated != c.isolated || before.runs(node) != c.runs(node) {
 			h.rewiredAt = time.Now()
