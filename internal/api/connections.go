@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // PathConnections asks how far a node has drained.
 const PathConnections = "/v1/connections"
@@ -39,4 +42,38 @@ type DrainProgress struct {
 	// daemon started. Resetting is true until it includes the last move.
 	Undrained uint64 `json:"undrained,omitempty"`
 	Resetting bool   `json:"resetting,omitempty"`
+	// Reloads says what became of the tracked proxies since the last move. Deciding is true until it includes that move.
+	Reloads  []ProxyReload `json:"reloads,omitempty"`
+	Deciding bool          `json:"deciding,omitempty"`
+}
+
+// A ReloadOutcome says whether a node has reloaded a proxy.
+type ReloadOutcome string
+
+// The outcomes.
+const (
+	ReloadDone    ReloadOutcome = "done"
+	ReloadPlanned ReloadOutcome = "planned"
+	ReloadSkipped ReloadOutcome = "skipped"
+)
+
+// A ProxyReload says what a node does to end the keep-alive connections that drain on a tracked proxy.
+type ProxyReload struct {
+	Service string `json:"service"`
+	// Outcome is "done", "planned" or "skipped". Why is the reason of the last two.
+	Outcome ReloadOutcome `json:"outcome"`
+	Why     string        `json:"why,omitempty"`
+	// Lead is how long before the end of the drain a planned reload happens.
+	Lead float64 `json:"lead_seconds,omitempty"`
+}
+
+// Text describes it as the action of a node.
+func (r ProxyReload) Text(node string) string {
+	switch r.Outcome {
+	case ReloadDone:
+		return fmt.Sprintf("%s has reloaded %s to end its keep-alive connections", node, r.Service)
+	case ReloadPlanned:
+		return fmt.Sprintf("%s reloads %s %.0fs before the drain ends, because %s", node, r.Service, r.Lead, r.Why)
+	}
+	return fmt.Sprintf("%s does not reload %s, so its keep-alive connections are reset when the drain ends: %s", node, r.Service, r.Why)
 }

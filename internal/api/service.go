@@ -90,6 +90,10 @@ type Service struct {
 	Unseen float64 `json:"unseen_seconds,omitempty"`
 	// Adopted is set for a new service that already ran when its tracking began.
 	Adopted bool `json:"adopted,omitempty"`
+	// Waits is set for a proxy whose stop waits until another node has restarted its own. It serves, and counts as new.
+	Waits bool `json:"waits,omitempty"`
+	// Held is set while a restart waits for the daemon, so that the service still serves. Only the node itself knows it.
+	Held bool `json:"-"`
 	// Full is set for a service that does not hang, but whose queue of new connections does not shrink.
 	Full bool `json:"full,omitempty"`
 	// ReloadFailed is set for a service that runs although its last reload has failed.
@@ -106,7 +110,9 @@ func (s Service) ShowsAnswers() bool {
 }
 
 // JustStarted reports whether the service itself is new, and not only its tracking.
-func (s Service) JustStarted() bool { return s.State == ServiceNew && !s.Checking && !s.Adopted }
+func (s Service) JustStarted() bool {
+	return s.State == ServiceNew && !s.Checking && !s.Adopted && !s.Waits
+}
 
 // Failed reports whether the service is down although nobody has asked for that.
 func (s Service) Failed() bool {
@@ -160,7 +166,7 @@ type ServiceStopRequest struct {
 
 // A ServiceStop says what the stop of a service waits for.
 type ServiceStop struct {
-	// Moving is true while the node owns a group that it is about to hand over because of the service.
+	// Moving is true while the node owns a group that it is about to hand over because of the service, or may be about to get one.
 	Moving bool `json:"moving"`
 	// Delivering is true while a cloud provider may still deliver to the node.
 	Delivering bool `json:"delivering,omitempty"`
@@ -168,4 +174,8 @@ type ServiceStop struct {
 	// other node serves. Connections counts them.
 	Draining    bool `json:"draining"`
 	Connections int  `json:"connections,omitempty"`
+	// Reload says what the node does about the keep-alive connections among them.
+	Reload ProxyReload `json:"reload,omitzero"`
+	// After names the node whose proxy must finish its restart first.
+	After string `json:"after,omitempty"`
 }

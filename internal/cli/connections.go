@@ -53,6 +53,9 @@ func drainAndWait(cmd *cobra.Command, g *globals, in api.DrainRequest) error {
 	if err := ask(cmd, g, api.PathDrain, in, &out.Done); err != nil {
 		return err
 	}
+	if !g.json { // a warning may explain the wait
+		printLines(cmd.ErrOrStderr(), "warning: ", out.Warnings)
+	}
 	if err := awaitMasterHooks(cmd, g, in); err != nil {
 		return err
 	}
@@ -66,7 +69,6 @@ func drainAndWait(cmd *cobra.Command, g *globals, in api.DrainRequest) error {
 		return printJSON(cmd.OutOrStdout(), out)
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "%s\nno connections are left: %d finished, %d reset\n", out.Message, out.Finished, out.Reset)
-	printLines(cmd.ErrOrStderr(), "warning: ", out.Warnings)
 	return nil
 }
 

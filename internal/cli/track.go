@@ -6,7 +6,6 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,7 +13,6 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -22,11 +20,8 @@ import (
 // stopPoll is the interval at which the stop of a service asks the daemon.
 const stopPoll = 10 * time.Millisecond
 
-// longPoll replaces stopPoll while connections drain.
+// longPoll replaces stopPoll while connections drain, or another node restarts.
 const longPoll = 50 * time.Millisecond
-
-// reloadAfter leaves a server the time to accept the connections that were opening during the move.
-const reloadAfter = 200 * time.Millisecond
 
 func serviceCommand(g *globals) *cobra.Command {
 	return parentCommand("service", "Make the addresses follow a systemd service",
@@ -37,7 +32,7 @@ func serviceCommand(g *globals) *cobra.Command {
 		&cobra.Command{
 			Use: "await-move SERVICE", Short: "Wait until a service of this node may stop", Args: cobra.ExactArgs(1), Hidden: true,
 			Run: func(cmd *cobra.Command, args []string) {
-				awaitMove(cmd.Context(), g.client(), args[0], service.EndKeepAlives, cmd.ErrOrStderr())
+				awaitMove(cmd.Context(), g.client(), args[0], cmd.ErrOrStderr())
 			},
 		})
 }
@@ -92,41 +87,42 @@ type caller interface {
 	Call(ctx context.Context, path string, in, out any) error
 }
 
-// awaitMove holds up the stop of a service until this node has handed over, a cloud provider has followed,
-// and the connections have drained. It never fails, because the service must stop in any case.
-func awaitMove(ctx context.Context, daemon caller, name string, endKeepAlives func(context.Context, string) error, talk io.Writer) {
-	began, moved, told := time.Now(), time.Now(), false
-	tellProvider := sync.OnceFunc(func() {
-		fmt.Fprintf(talk, "waiting up to %s until the cloud provider confirms the move\n", stopbudget.Provider)
-	})
+// awaitMove holds up the stop of a service until it is this node's turn, the node has handed over, a cloud provider has
+// followed, and the connections have drained. It never fails, because the service must stop in any case.
+func awaitMove(ctx context.Context, daemon caller, name string, talk io.Writer) {
+	began, turnCame, told := time.Now(), time.Now(), make(map[string]bool)
+	tell := func(format string, args ...any) {
+		if text := fmt.Sprintf(format, args...); !told[text] {
+			told[text] = true
+			fmt.Fprintln(talk, text)
+		}
+	}
 	for ctx.Err() == nil {
 		var stop api.ServiceStop
 		bounded, cancel := context.WithTimeout(ctx, stopbudget.ServiceMove)
 		err := daemon.Call(bounded, api.PathServiceStop, api.ServiceStopRequest{Service: name}, &stop)
 		cancel()
+		pause := stopPoll
 		switch waited := time.Since(began); {
 		case err != nil:
-			fmt.Fprintf(talk, "%s stops without a hand-over: %v\n", name, err)
+			tell("%s stops without a hand-over: %v", name, err)
 			return
-		case stop.Moving && waited >= stopbudget.ServiceMove:
-			fmt.Fprintf(talk, "%s stops, although the addresses have not moved within %s\n", name, stopbudget.ServiceMove)
+		case stop.After != "" && waited < stopbudget.Drain:
+			tell("waiting up to %s until %s has restarted %s", stopbudget.Drain, stop.After, name)
+			turnCame, pause = time.Now(), longPoll
+		case stop.Moving && time.Since(turnCame) >= stopbudget.ServiceMove:
+			tell("%s stops, although the addresses have not moved within %s", name, stopbudget.ServiceMove)
 			return
 		case stop.Delivering && waited < stopbudget.Provider:
-			tellProvider()
+			tell("waiting up to %s until the cloud provider confirms the move", stopbudget.Provider)
 		case !stop.Moving && (!stop.Draining || waited >= stopbudget.Drain):
 			return
-		case stop.Moving:
-			moved = time.Now()
-		case !told && stop.Connections > 0 && time.Since(moved) >= reloadAfter:
-			told = true
-			fmt.Fprintf(talk, "waiting up to %s for the connections of %s to drain\n", stopbudget.Drain, name)
-			if err := endKeepAlives(ctx, name); err != nil {
-				fmt.Fprintf(talk, "%s is not reloaded, so its keep-alive connections stay until then: %v\n", name, err)
-			}
-		}
-		pause := stopPoll
-		if told {
+		case !stop.Moving && stop.Connections > 0:
+			tell("waiting up to %s for the connections of %s to drain", stopbudget.Drain, name)
 			pause = longPoll
+		}
+		if stop.Reload.Outcome != "" {
+			tell("%s", stop.Reload.Text("raftvip"))
 		}
 		_ = wait.Sleep(ctx, pause) // the loop tests ctx
 	}

@@ -14,7 +14,7 @@ import (
 type stoppingDaemon struct {
 	began          time.Time
 	moves, drains  time.Duration
-	delivers       time.Duration
+	delivers, turn time.Duration
 	frozen, absent bool
 	open           int
 }
@@ -29,6 +29,9 @@ func (d stoppingDaemon) Call(ctx context.Context, _ string, _, out any) error {
 	}
 	now := time.Since(d.began)
 	*out.(*api.ServiceStop) = api.ServiceStop{Moving: now < d.moves, Delivering: now < d.delivers, Draining: now < d.drains, Connections: d.open}
+	if now < d.turn {
+		*out.(*api.ServiceStop) = api.ServiceStop{After: "lb2"}
+	}
 	return nil
 }
 
@@ -46,14 +49,16 @@ func TestStopOfAServiceIsNeverBlockedForLong(t *testing.T) {
 		"draining without end":  {stoppingDaemon{drains: time.Hour, open: 1}, 25 * time.Second},
 		"a slow provider":       {stoppingDaemon{delivers: 5 * time.Second}, 5 * time.Second},
 		"a provider that hangs": {stoppingDaemon{delivers: time.Hour}, 20 * time.Second},
+		"a move after a turn":   {stoppingDaemon{turn: 5 * time.Second, moves: 6 * time.Second}, 6 * time.Second},
+		"a turn without end":    {stoppingDaemon{turn: time.Hour}, 25 * time.Second},
+		"a turn and a drain":    {stoppingDaemon{turn: 9 * time.Second, drains: time.Hour, open: 1}, 25 * time.Second},
 		"nothing to drain":      {stoppingDaemon{drains: time.Second}, time.Second},
 	} {
 		testutil.Synctest(t, func(t *testing.T) {
 			tt.daemon.began = time.Now()
-			reloaded := false
-			awaitMove(t.Context(), tt.daemon, "haproxy", func(context.Context, string) error { reloaded = true; return nil }, io.Discard)
-			if got := time.Since(tt.daemon.began); got != tt.want || reloaded != (tt.daemon.open > 0) {
-				t.Errorf("%s: waited %v, want %v; reloaded: %t", name, got, tt.want, reloaded)
+			awaitMove(t.Context(), tt.daemon, "haproxy", io.Discard)
+			if got := time.Since(tt.daemon.began); got != tt.want {
+				t.Errorf("%s: waited %v, want %v", name, got, tt.want)
 			}
 		})
 	}

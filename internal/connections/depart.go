@@ -57,6 +57,11 @@ func (s *Service) Depart(group, to string, fault bool) (done func(moved bool)) {
 			d.shown.Until = time.Now().Add(longest)
 		}
 	}
+	d.deciding = len(d.routes) > 0 && len(s.cfg.Node.Tracked(group)) > 0
+	run.hasServices = d.deciding
+	s.mu.Lock()
+	clear(s.reloads)
+	s.mu.Unlock()
 	if err := s.relays.change(group, func(g *groupRelays) { g.out = d }); err != nil {
 		run.obstacle = err
 		s.relays.update(group, func(*groupRelays) { d.routes = nil })

@@ -28,8 +28,8 @@ const (
 	handshakeWait = 500 * time.Millisecond
 )
 
-// A drain follows the connections of one departure until they have finished or are reset. Only its
-// goroutine changes the departure, and it does so through relays.
+// A drain follows the connections of one departure until they have finished or are reset. It changes
+// the departure only through relays.
 type drain struct {
 	*Service
 	*departure
@@ -38,6 +38,8 @@ type drain struct {
 	movedAt time.Duration
 	// ownAtMove has the connections that this machine's programs had at the move.
 	ownAtMove map[tcpconn.Flow]bool
+	// hasServices means that the group tracks a service, which may be a proxy.
+	hasServices bool
 	successor
 	outcome
 }
@@ -79,7 +81,11 @@ func (o outcome) String() string {
 func (d *drain) run() {
 	time.Sleep(takeoverPause)
 	d.silentAt = d.movedAt + silenceLimit
-	var noting sync.WaitGroup
+	var noting, reloading sync.WaitGroup
+	draining, drained := context.WithCancel(context.Background())
+	if d.hasServices {
+		reloading.Go(func() { d.endKeepAlives(draining) })
+	}
 	pause, more := d.step()
 	if open := d.open; open > 0 {
 		d.cfg.Log.Info("draining connections", "to", d.cfg.Node.Name(d.to), "count", open, "limit", time.Until(d.shown.Until).Round(time.Second))
@@ -88,7 +94,9 @@ func (d *drain) run() {
 	for ; more; pause, more = d.step() {
 		time.Sleep(pause)
 	}
+	drained()
 	d.leave()
+	reloading.Wait()
 	if d.obstacle != nil {
 		d.cfg.Log.Warn("cannot drain connections", "to", d.cfg.Node.Name(d.to), "reason", d.obstacle)
 	}
@@ -138,9 +146,9 @@ func (d *drain) step() (pause time.Duration, more bool) {
 		d.countUndrained(ended)
 	}
 	drained := slices.DeleteFunc(slices.Collect(maps.Keys(d.routes)), func(ip netip.Addr) bool { return p.draining[ip] })
-	changed := d.shown.Draining != d.open
+	changed, ports := d.shown.Draining != d.open, localPorts(p.open)
 	d.relays.update(d.group, func(*groupRelays) {
-		d.shown.Draining = d.open
+		d.shown.Draining, d.ports = d.open, ports
 		if end := time.Now().Add(p.last + resetAhead - d.cfg.Now()); d.shown.Until.Sub(end) > time.Second {
 			d.shown.Until = end // as when the daemon stops
 		}

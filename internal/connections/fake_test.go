@@ -16,7 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/sys/tcpconn"
 	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/vip"
@@ -209,11 +211,15 @@ func (n *fakeNode) Outlook(string) (o Outlook) {
 	return o
 }
 
-func (n *fakeNode) Retain(_ string, addrs []netip.Addr)         { n.do(func() { n.retains = len(addrs) > 0 }) }
-func (n *fakeNode) Role(string) Role                            { return n.now().role }
-func (*fakeNode) Caller(ctx context.Context) string             { return ctx.Value(callerKey{}).(string) }
-func (*fakeNode) Name(id string) string                         { return id }
-func (*fakeNode) Groups() []string                              { return []string{testGroup} }
+func (n *fakeNode) Retain(_ string, addrs []netip.Addr) { n.do(func() { n.retains = len(addrs) > 0 }) }
+func (n *fakeNode) Role(string) Role                    { return n.now().role }
+func (*fakeNode) Caller(ctx context.Context) string     { return ctx.Value(callerKey{}).(string) }
+func (*fakeNode) Name(id string) string                 { return id }
+func (*fakeNode) Groups() []string                      { return []string{testGroup} }
+func (*fakeNode) Tracked(string) []string               { return nil }
+func (*fakeNode) EndKeepAlives(context.Context, string, service.Drain) api.ProxyReload {
+	return api.ProxyReload{}
+}
 func (*fakeNode) Publish()                                      {}
 func (*fakeNode) CanDrain() error                               { return nil }
 func (*fakeNode) Remember(_, _ netip.AddrPort, _ uint64) error  { return nil }

@@ -40,6 +40,9 @@ type departure struct {
 	staying    map[netip.Addr]site
 	resetUntil map[netip.Addr]time.Duration
 	shown      api.Connections // Draining and Until
+	// ports are the localPorts of the connections that drain. deciding is set until the proxies were first considered.
+	ports    []uint16
+	deciding bool
 	// byDefault means that no operator has asked for the draining.
 	byDefault bool
 	// undrained has the addresses that could drain, but for which draining is off, until their resets are counted.
@@ -216,7 +219,7 @@ func (r *relays) progress(group string) (p api.DrainProgress) {
 			continue
 		}
 		p.Busy, p.Draining = true, p.Draining+g.out.shown.Draining
-		p.Resetting = p.Resetting || len(g.out.undrained) > 0
+		p.Resetting, p.Deciding = p.Resetting || len(g.out.undrained) > 0, p.Deciding || g.out.deciding
 		if g.out.shown.Until.After(p.Until) {
 			p.Until = g.out.shown.Until
 		}

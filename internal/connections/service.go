@@ -5,12 +5,15 @@ package connections
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/sys/stopbudget"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -27,6 +30,9 @@ type Node interface {
 	Role(group string) Role
 	Outlook(group string) Outlook
 	Addresses(group string) []Address
+	// Tracked returns the services of a group, and EndKeepAlives is that of service.Tracker.
+	Tracked(group string) []string
+	EndKeepAlives(ctx context.Context, name string, d service.Drain) api.ProxyReload
 	// Retain keeps addresses in the kernel after their release.
 	Retain(group string, addrs []netip.Addr)
 	// Note adds a remark to the history entry of the first move from a term on.
@@ -70,6 +76,8 @@ type Service struct {
 	leaveBy time.Duration // the same while the node leaves the cluster, or never
 	// undrainedTotal is api.DrainProgress.Undrained.
 	undrainedTotal uint64
+	// reloads has what became of the proxies since the last move, by service.
+	reloads map[string]api.ProxyReload
 }
 
 // New returns a Service. It starts nothing; call Run.
@@ -79,6 +87,7 @@ func New(c Config) *Service {
 		relays:    relays{cfg: c, groups: make(map[string]*groupRelays)},
 		tickles:   tickleQueue{wake: make(chan struct{}, 1)},
 		overrides: overrides{byGroup: make(map[string]override)},
+		reloads:   make(map[string]api.ProxyReload),
 	}
 	s.census.addresses = s.addresses
 	c.Snapshots.Subscribe(s)
@@ -166,6 +175,9 @@ func (s *Service) statusOf(group string) api.DrainProgress {
 	defer s.mu.Unlock()
 	p.Finished, p.Reset, p.Tickled = s.totals.Finished, s.totals.Reset, s.totals.Tickled
 	p.Undrained = s.undrainedTotal
+	for _, name := range slices.Sorted(maps.Keys(s.reloads)) {
+		p.Reloads = append(p.Reloads, s.reloads[name])
+	}
 	return p
 }
 

@@ -120,7 +120,9 @@ type Config struct {
 	// Connections, Services and Knocker are nil on a witness.
 	Connections *connections.Service
 	Services    *service.Tracker
-	Knocker     *knock.Knocker
+	// Turn is that of grouprunner.Set.
+	Turn    func(api.Service) (after string, early bool)
+	Knocker *knock.Knocker
 	// ListenPage opens a port for the status page. It is nil on a shared witness.
 	ListenPage func(address string) (net.Listener, error)
 	// Tiebreaker is nil on a shared witness.

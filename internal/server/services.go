@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -33,9 +34,17 @@ func (srv *Server) serviceStop(ctx context.Context, in api.ServiceStopRequest) (
 	srv.Services.Refresh() // the request may have overtaken the event of the marker
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
+	if !slices.Contains(srv.trackedServices(), in.Service) {
+		return out, nil
+	}
+	// The turn is read before and after the rest, so that no change of another node's report falls between them.
+	takeTurn := func() {
+		after, early := srv.Turn(srv.Services.States([]string{in.Service}, nil)[0])
+		out.After, out.Moving = cmp.Or(after, out.After), out.Moving || early
+	}
+	takeTurn()
 	for _, t := range srv.Daemon.Groups() {
-		names := srv.servicesOf(t)
-		if !slices.Contains(names, in.Service) {
+		if !slices.Contains(srv.servicesOf(t), in.Service) {
 			continue
 		}
 		if service.OutwaitsRestart(t.State().Instances, srv.File.Config(), srv.Node.Known())(in.Service) {
@@ -54,10 +63,16 @@ func (srv *Server) serviceStop(ctx context.Context, in api.ServiceStopRequest) (
 		// Draining begins before the ownership ends, so it is read second.
 		if p := srv.Connections.Progress(t.ID); p.Busy && srv.Connections.OtherServes(t.ID) {
 			out.Draining, out.Connections = true, out.Connections+p.Draining
+			if i := slices.IndexFunc(p.Reloads, func(r api.ProxyReload) bool { return r.Service == in.Service }); i >= 0 {
+				out.Reload = p.Reloads[i]
+			}
 		}
 	}
-	if !out.Moving {
+	if takeTurn(); !out.Moving {
 		srv.Services.Explain(ctx, in.Service)
+	}
+	if out == (api.ServiceStop{}) {
+		srv.Services.Release(in.Service)
 	}
 	return out, nil
 }

@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// This file tells an operator of the connections that a move has reset because draining is off. The move does not depend
-// on it, so a node that does not answer only costs the warning.
+// This file tells an operator of the connections that a move has reset because draining is off, and of a proxy's reload.
+// The move does not depend on it, so a node that does not answer only costs the warning.
 
 const (
 	// countWithin is how long the question may delay a move.
@@ -31,8 +32,35 @@ func (srv *Server) drainAndWarn(ctx context.Context, in api.DrainRequest) (api.D
 	done, err := srv.drainWithLimit(ctx, in)
 	if err == nil {
 		done.Warnings = append(resetWarnings(), done.Warnings...)
+		srv.tellReloads(ctx, in.Node, &done)
 	}
 	return done, err
+}
+
+// tellReloads adds what a drained node does about the keep-alive connections of its proxies.
+func (srv *Server) tellReloads(ctx context.Context, node string, done *api.Done) {
+	for _, r := range srv.awaitProgress(ctx, node, func(p api.DrainProgress) bool { return p.Deciding }).Reloads {
+		if text := display.Clean(r.Text(node)); r.Outcome == api.ReloadSkipped {
+			done.Warnings = append(done.Warnings, text)
+		} else {
+			done.Message += "\n" + text
+		}
+	}
+}
+
+// awaitProgress asks a node about its connections while something is pending. The result is zero if it does not answer.
+func (srv *Server) awaitProgress(ctx context.Context, node string, pending func(api.DrainProgress) bool) api.DrainProgress {
+	ctx, cancel := context.WithTimeout(ctx, resetsWithin)
+	defer cancel()
+	for {
+		p, err := askNamed(ctx, srv, node, api.PathConnections, api.ConnectionsRequest{Node: node}, srv.drainProgress)
+		if err != nil {
+			return api.DrainProgress{}
+		}
+		if !pending(p) || wait.Sleep(ctx, resetsPoll) != nil {
+			return p
+		}
+	}
 }
 
 func (srv *Server) leaderName(t GroupView) string {
@@ -41,23 +69,15 @@ func (srv *Server) leaderName(t GroupView) string {
 
 // watchResets is called before a node hands over. Its result returns the warning, if there is one, after the move.
 func (srv *Server) watchResets(ctx context.Context, node string) (warnings func() []string) {
-	ask := func(ctx context.Context) (api.DrainProgress, error) {
-		return askNamed(ctx, srv, node, api.PathConnections, api.ConnectionsRequest{Node: node}, srv.drainProgress)
-	}
 	brief, cancel := context.WithTimeout(ctx, countWithin)
 	defer cancel()
-	before, err := ask(brief)
+	before, err := askNamed(brief, srv, node, api.PathConnections, api.ConnectionsRequest{Node: node}, srv.drainProgress)
 	if err != nil {
 		return func() []string { return nil }
 	}
 	return func() []string {
-		ctx, cancel := context.WithTimeout(ctx, resetsWithin)
-		defer cancel()
-		after, err := ask(ctx)
-		for err == nil && after.Resetting && wait.Sleep(ctx, resetsPoll) == nil {
-			after, err = ask(ctx)
-		}
-		if err != nil || after.Undrained <= before.Undrained {
+		after := srv.awaitProgress(ctx, node, func(p api.DrainProgress) bool { return p.Resetting })
+		if after.Undrained <= before.Undrained {
 			return nil
 		}
 		return []string{fmt.Sprintf("draining is off, so %s has reset its open connections (%d); "+

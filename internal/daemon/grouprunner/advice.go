@@ -50,8 +50,6 @@ func (s *Set) settings() settings.Node {
 	return settings.Node{Cluster: s.Node.Known().Settings, File: s.file.Config()}
 }
 
-func (a *advice) services() []api.Service { return a.Services.Ranking(a.members.State().Instances) }
-
 // ownReport is this node's health report, with one part for each group.
 type ownReport struct {
 	abridged atomic.Bool // the other nodes have got less than hint

@@ -90,7 +90,7 @@ func (h NodeReport) delayedRouter(ofGroup []state.Instance) string {
 func (h GroupReport) lastWorked() (last policy.LastWorked) {
 	for _, s := range h.Services {
 		unseen := time.Duration(s.Unseen * float64(time.Second))
-		if stillServes := s.AwaitsMove() && unseen == 0; s.State == api.ServiceDown && !stillServes {
+		if stillServes := (s.AwaitsMove() || s.Held) && unseen == 0; s.State == api.ServiceDown && !stillServes {
 			f := failureOfService(s)
 			last.Note(f.Effect, s.Since.Add(-max(f.Unnoticed, unseen)))
 		}

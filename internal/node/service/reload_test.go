@@ -49,3 +49,82 @@ func TestEditedConfigurationIsFound(t *testing.T) {
 		t.Error("a new or a missing file passes as unchanged")
 	}
 }
+
+func parsed(text string) directives {
+	conf := make(directives)
+	conf.add(text)
+	return conf
+}
+
+func TestReloadIsAsLateAsOldWorkersAreCut(t *testing.T) {
+	for _, c := range []struct {
+		program, text string
+		want          time.Duration
+	}{
+		{"haproxy", "global\n # hard-stop-after 5s\n", 0},
+		{"haproxy", "hard-stop-after 15s # why\n", 15 * time.Second},
+		{"haproxy", "hard-stop-after 15000", 15 * time.Second},
+		{"haproxy", "hard-stop-after 1d", 24 * time.Hour},
+		{"haproxy", "hard-stop-after 100ms", minLead},
+		{"haproxy", `hard-stop-after "${LIMIT}"`, minLead},
+		{"nginx", "worker_shutdown_timeout 10;", 10 * time.Second},
+		{"nginx", "worker_shutdown_timeout 0;", 0},
+	} {
+		if got := proxies[c.program].lead(parsed(c.text)); got != c.want {
+			t.Errorf("%q: %v, want %v", c.text, got, c.want)
+		}
+	}
+}
+
+func TestServersThatWereChangedAtRunTime(t *testing.T) {
+	const header = "1\n# be_name srv_name srv_addr srv_admin_state srv_uweight srv_iweight srv_port\n"
+	conf := parsed("server a 192.0.2.1:80 check\nserver off 192.0.2.2 disabled\nserver dns web.example:80\nserver six [2001:db8::1]:80\n")
+	for row, unchanged := range map[string]bool{
+		"web a 192.0.2.1 0 1 1 80":     true,
+		"web off 192.0.2.2 5 1 1 0":    true,
+		"web dns - 32 1 1 80":          true,
+		"web six 2001:db8::1 0 1 1 80": true,
+		"web a 192.0.2.1 1 1 1 80":     false,
+		"web a 192.0.2.1 8 1 1 80":     false,
+		"web a 192.0.2.1 0 0 1 80":     false,
+		"web a 192.0.2.9 0 1 1 80":     false,
+		"web a 192.0.2.1 0 1 1 81":     false,
+		"web off 192.0.2.2 4 1 1 0":    false,
+		"web new 192.0.2.3 0 1 1 80":   false,
+	} {
+		if err := unchangedIn(header+row+"\n\n", conf); (err == nil) != unchanged {
+			t.Errorf("%s: %v", row, err)
+		}
+	}
+	if unchangedIn("Permission denied\n", conf) == nil {
+		t.Error("a refusal passes as unchanged")
+	}
+	for text, unchanged := range map[string]bool{
+		"stats uri /":                        true,
+		"stats admin if TRUE":                false,
+		"load-server-state-from-file global": false,
+		"stats socket " + t.TempDir() + "/x": false,
+	} {
+		if err := serversUnchanged(t.Context(), nil, parsed(text)); (err == nil) != unchanged {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestProxyThatGoesOnIsSparedForAnotherGroup(t *testing.T) {
+	for job, reloads := range map[string]bool{"": false, "restart": true} {
+		if _, err := proxies["nginx"].examine(t.Context(), os.Getpid(), time.Now(), job, true); (err == nil) != reloads {
+			t.Errorf("job %q: %v", job, err)
+		}
+	}
+}
+
+func TestConnectionsOfOtherProgramsCauseNoReload(t *testing.T) {
+	listening := []Port{{Number: 80, Service: "haproxy"}, {Number: 22}}
+	if mayServe(listening, "haproxy", []uint16{22}) || !mayServe(listening, "haproxy", []uint16{22, 80}) {
+		t.Error("known ports do not decide")
+	}
+	if !mayServe(listening, "haproxy", nil) || !mayServe(listening, "nginx", []uint16{22}) {
+		t.Error("unknown ports prevent a reload")
+	}
+}

@@ -82,6 +82,8 @@ type tracked struct {
 	listened bool
 	// lastRun is for how long the previous marker existed, or zero if there was none.
 	lastRun time.Duration
+	// released is set once the stop that has removed the marker waits no longer.
+	released bool
 	// shown is the state that follows from the rest. Its State is never api.ServiceNew.
 	shown api.Service
 }
@@ -103,7 +105,7 @@ func (t *tracked) see(marker, now time.Time) {
 	t.marker, t.stall, t.seenAt, t.listened = marker, stall{}, time.Time{}, false
 	t.askBy(now.Add(askSoon))
 	if !marker.IsZero() {
-		t.err, t.shown.Since, t.shown.Adopted = nil, now, ranUntracked
+		t.err, t.released, t.shown.Since, t.shown.Adopted = nil, false, now, ranUntracked
 	}
 }
 

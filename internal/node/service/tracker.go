@@ -49,6 +49,8 @@ type Manager interface {
 	Processes([]Cgroup) iter.Seq[Process]
 	// AwaitExit waits for the end of the main process of a unit, which must have one and a cgroup.
 	AwaitExit(ctx context.Context, u Unit) Exit
+	// EndKeepAlives reloads a known proxy, plans that, or says why it does not.
+	EndKeepAlives(ctx context.Context, name string, d Drain) api.ProxyReload
 	// Request checks a URL on the loopback once.
 	Request(ctx context.Context, url string) error
 }
@@ -85,6 +87,7 @@ type Tracker struct {
 	Config
 	woken             wait.Token
 	ports             portList
+	reloads           reloads
 	checked, required urlWatch
 	untracked         atomic.Pointer[Untracked]
 	// unattributed is set if the kernel does not say which service a socket belongs to.
@@ -101,7 +104,7 @@ type Tracker struct {
 func New(c Config) *Tracker {
 	c.Sockets = &sharedSockets{sockets: c.Sockets}
 	t := &Tracker{Config: c, woken: make(wait.Token, 1), all: make(map[string]*tracked), ports: portList{overflowed: make(map[uint16]time.Time)}}
-	t.exitWatches = make(map[string]context.CancelFunc)
+	t.exitWatches, t.reloads.last = make(map[string]context.CancelFunc), make(map[string]time.Time)
 	t.checked = urlWatch{of: func(s state.Settings) string { return s.Check }, timeout: checkTimeout}
 	t.required = urlWatch{of: func(s state.Settings) string { return s.Require }, timeout: requireTimeout}
 	return t

@@ -59,6 +59,8 @@ const (
 const (
 	// ServiceMove is how long the stop of a tracked service waits for the addresses to move.
 	ServiceMove = 2 * time.Second
+	// Turn is the part of Drain that a restart leaves to another node whose stop waits for it.
+	Turn = 5 * time.Second
 	// Service is the longest wait of such a stop.
 	Service = ServiceMove + max(Drain, Provider)
 )

@@ -7,7 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/api"
 	tracker "github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/node/settings"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -30,6 +32,9 @@ type unit struct {
 	cgroup                   uint64
 	ports                    []uint16
 	bound                    netip.Addr
+	// job is systemd's pending one while stopping is set. reloads counts those that end keep-alive connections.
+	job     string
+	reloads int
 	// kills counts the ends of all processes that the kernel has reported.
 	kills int
 }
@@ -79,7 +84,29 @@ func (u *Units) ServiceOf(cgroup uint64) string {
 }
 
 // BeginStop lets a service run on while its stop waits for the tracking unit. Set ends that.
-func (u *Units) BeginStop(name string) { u.change(name, func(s *unit) { s.stopping = true; s.mark() }) }
+func (u *Units) BeginStop(name string) { u.begin(name, "stop") }
+
+// BeginRestart is BeginStop for a restart.
+func (u *Units) BeginRestart(name string) { u.begin(name, "restart") }
+
+func (u *Units) begin(name, job string) {
+	u.change(name, func(s *unit) { s.stopping, s.job = true, job; s.mark() })
+}
+
+// ContinueRestart ends the processes of a service whose restart has begun. Set starts it.
+func (u *Units) ContinueRestart(name string) { u.change(name, func(s *unit) { s.runs = false }) }
+
+// EndKeepAlives implements service.Manager.
+func (u *Units) EndKeepAlives(_ context.Context, name string, d tracker.Drain) api.ProxyReload {
+	if !settings.IsProxy(name) || d.OwnsOthers && !d.Stopping {
+		return api.ProxyReload{}
+	}
+	u.change(name, func(s *unit) { s.reloads++ })
+	return api.ProxyReload{Service: name, Outcome: api.ReloadDone}
+}
+
+// Reloads returns how often the daemon has reloaded a proxy.
+func (u *Units) Reloads(name string) int { return u.get(name).reloads }
 
 // SetUnmarked starts or crashes a service, and leaves its marker as it is.
 func (u *Units) SetUnmarked(name string, runs bool) { u.change(name, func(s *unit) { s.runs = runs }) }
@@ -178,7 +205,7 @@ func (u *Units) Show(ctx context.Context, name string) (tracker.Unit, error) {
 	case s.failed:
 		out.ActiveState, out.Result = "failed", "exit-code"
 	case s.stopping:
-		out.ActiveState, out.Job = "active", "stop"
+		out.ActiveState, out.Job = "active", s.job
 	case s.runs:
 		out.ActiveState, out.MainPID = "active", s.mainPID()
 	case !s.marker.IsZero():

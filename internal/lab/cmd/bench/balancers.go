@@ -115,7 +115,7 @@ func (lb *balancers) dial(port uint16, n int) (conns []net.Conn, err error) {
 	return conns, err
 }
 
-// maintain follows docs/connections.md on one node. keepalived is stopped instead of drained.
+// maintain follows docs/connections.md on one node, for a proxy that is not tracked. keepalived is stopped instead of drained.
 func (lb *balancers) maintain(ctx context.Context, h *netlab.Host) error {
 	var err error
 	if cli, drains := lb.System.(trial.Commander); drains {

@@ -1,0 +1,172 @@
+//go:build nightly
+
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
+)
+
+// balancers are the README's pair, with HAProxy in front of a backend.
+type balancers struct {
+	*fleet
+	lb1, lb2 *netlab.Machine
+}
+
+func newBalancers(t *testing.T) balancers {
+	netlab.Require(t, netlab.Deploy)
+	binary(t)
+	t.Parallel()
+	f := bootFleet(t, netlab.Options{Nodes: 2, Clients: 2})
+	f.install()
+	backend := f.lab.Client(1)
+	stop := get[func() error](t)(ServeTraffic(backend))
+	t.Cleanup(func() { must(t, stop()) })
+	must(t, f.lab.RouteVia(t.Context(), f.lab.Client(0)))
+	for _, m := range f.machines {
+		must(t, StartBalancer(f.ctx, m, backend.Addr4(netlab.Front)))
+		// A long timeout keeps a busy machine from moving the address by itself.
+		must(t, m.WriteFile(ownFile, "raft {\n heartbeat_timeout 2s\n}\nvrrp_instance V {\n virtual_ipaddress { 192.0.2.10/24 }\n}\n", 0o640))
+	}
+	f.found(f.machines, "--service haproxy")
+	f.judgeP1()
+	b := balancers{f, f.machines[0], f.machines[1]}
+	b.settle()
+	return b
+}
+
+// settle returns the nodes by their roles, once both are ready.
+func (b balancers) settle() (owner, standby *netlab.Machine) {
+	b.t.Helper()
+	for _, m := range b.machines {
+		b.run(m, "raftvip status --wait 2m")
+	}
+	if b.waitOwner(documentedVIP, b.machines...) == b.lb1 {
+		return b.lb1, b.lb2
+	}
+	return b.lb2, b.lb1
+}
+
+// losesNothing fails the test if a request fails during some work.
+func (b balancers) losesNothing(what string, work func()) {
+	b.t.Helper()
+	began := time.Now()
+	seen := get[Traffic](b.t)(TrafficDuring(b.lab.Client(0), documentedVIP, func() error { work(); return nil }))
+	b.t.Logf("%s: %d of %d requests failed in %v", what, len(seen.Failures), seen.Requests, time.Since(began).Round(time.Second))
+	if len(seen.Failures) > 0 {
+		b.t.Errorf("%s:\n%v", what, errors.Join(seen.Failures[:min(len(seen.Failures), 10)]...))
+		for _, m := range b.machines {
+			b.t.Log(b.run(m, fmt.Sprintf("journalctl -o short-precise --since @%d -u 'raftvip*' -u haproxy | cut -c8-220", began.Unix())))
+		}
+	}
+}
+
+// awaitDrained waits until the previous owner has no connection left.
+func (b balancers) awaitDrained(m *netlab.Machine) {
+	b.t.Helper()
+	b.eventually("the end of the drain", func() error {
+		_, err := m.Must(b.ctx, "! ip -o address | grep -F "+documentedVIP.String()+"/")
+		return err
+	})
+}
+
+func TestMaintenanceEndsKeepAlives(t *testing.T) {
+	b := newBalancers(t)
+	b.run(b.lb1, "raftvip set --prefer lb1")
+	b.waitOwner(documentedVIP, b.lb1)
+	b.settle()
+	b.losesNothing("drain", func() {
+		if said := b.run(b.lb2, "raftvip drain lb1 --wait 2>&1"); !strings.Contains(said, "has reloaded haproxy") {
+			t.Errorf("drain says:\n%s", said)
+		}
+	})
+	b.losesNothing("undrain", func() {
+		b.run(b.lb1, "raftvip undrain")
+		b.waitOwner(documentedVIP, b.lb1)
+		b.awaitDrained(b.lb2)
+	})
+	b.losesNothing("a restart and the return", func() {
+		b.run(b.lb1, "systemctl restart haproxy")
+		b.waitOwner(documentedVIP, b.lb1)
+		b.awaitDrained(b.lb2)
+	})
+}
+
+func TestMaintenanceSparesAChangedProxy(t *testing.T) {
+	b := newBalancers(t)
+	m, _ := b.settle()
+	const workers = "pgrep --newest --exact haproxy"
+	admin := func(command string) string {
+		return `python3 -c 'import socket; s = socket.socket(socket.AF_UNIX); s.connect("/run/haproxy-admin.sock"); s.sendall(b"` + command + `\n"); s.recv(999)'`
+	}
+	drain := func() (said string, reloaded bool) {
+		b.settle()
+		b.run(m, "raftvip transfer --drain-connections 0 "+m.Name)
+		before := b.run(m, workers)
+		get[Traffic](t)(TrafficDuring(b.lab.Client(0), documentedVIP, func() error {
+			said = b.run(m, "raftvip drain --drain-connections 2s 2>&1 && raftvip drain --wait && raftvip undrain")
+			return nil
+		}))
+		t.Log(said)
+		return said, b.run(m, workers) != before
+	}
+	for _, c := range []struct{ change, why string }{
+		{admin("set weight web/web1 7"), "web/web1"},
+		{admin("set server web/web1 addr 192.0.2.99"), "web/web1"},
+		{admin("disable server web/web1"), "web/web1"},
+		{admin("add server web/web2 192.0.2.99:80"), "web/web2"},
+		{"echo '# edited' >>/etc/haproxy/haproxy.cfg", "/etc/haproxy/haproxy.cfg"},
+	} {
+		b.run(m, c.change)
+		if said, reloaded := drain(); reloaded || !strings.Contains(said, "does not reload haproxy") || !strings.Contains(said, c.why) {
+			t.Errorf("after %s: reloaded: %t; drain says:\n%s", c.change, reloaded, said)
+		}
+		b.run(m, "systemctl reload haproxy")
+	}
+
+	before := b.run(m, workers)
+	b.run(m, "raftvip transfer "+m.Name+" && raftvip drain --wait && raftvip undrain")
+	if b.run(m, workers) != before {
+		t.Error("a drain without a connection has reloaded the proxy")
+	}
+
+	// A reload at the move would cut the download. The daemon may not signal this master itself.
+	b.run(m, `sed -i 's/^global/&\n hard-stop-after 1s/; /^ *\(user\|group\|stats\) /d' /etc/haproxy/haproxy.cfg && chmod a+r /etc/haproxy/site.pem &&
+		mkdir -p /etc/systemd/system/haproxy.service.d && printf '[Service]\nUser=haproxy\nAmbientCapabilities=CAP_NET_BIND_SERVICE\nRuntimeDirectory=lb\nExecStart=\nExecStart=/usr/sbin/haproxy -Ws -f /etc/haproxy/haproxy.cfg\n' >/etc/systemd/system/haproxy.service.d/user.conf &&
+		systemctl daemon-reload && systemctl restart haproxy`)
+	b.settle()
+	b.run(m, "raftvip transfer "+m.Name)
+	b.losesNothing("hard-stop-after", func() { t.Log(b.run(m, "raftvip drain --wait --drain-connections 8s 2>&1")) })
+}
+
+func TestMaintenanceRestartsTakeTurns(t *testing.T) {
+	b := newBalancers(t)
+	for _, m := range b.machines {
+		b.run(m, `mkdir -p /etc/systemd/system/haproxy.service.d &&
+			printf '[Service]\nExecStartPre=/bin/sleep 1\n' >/etc/systemd/system/haproxy.service.d/slow.conf && systemctl daemon-reload`)
+	}
+	for _, ownerLater := range []time.Duration{0, 20 * time.Millisecond, -20 * time.Millisecond, 700 * time.Millisecond, -700 * time.Millisecond} {
+		owner, standby := b.settle()
+		b.losesNothing(fmt.Sprint("the owner ", ownerLater, " after the standby"), func() {
+			var both errgroup.Group
+			for m, after := range map[*netlab.Machine]time.Duration{owner: ownerLater, standby: -ownerLater} {
+				both.Go(func() error {
+					time.Sleep(after)
+					_, err := m.Must(b.ctx, "systemctl restart haproxy")
+					return err
+				})
+			}
+			must(t, both.Wait())
+		})
+	}
+	if history := b.run(b.lb1, "raftvip history"); strings.Contains(history, "had lasted") {
+		t.Errorf("the history counts a wait as a failure:\n%s", history)
+	}
+}
