@@ -36,7 +36,7 @@ func followsService(t *testing.T, service string, start func(context.Context, *n
 	roles := func() (owner, standby *netlab.Machine) {
 		t.Helper()
 		f.eventually("a healthy pair", func() error {
-			_, err := f.machines[0].Must(f.ctx, "raftvip status --check && test $(ls /run/raftvip-track) = "+service)
+			_, err := f.machines[0].Must(f.ctx, "raftvip status --check && test -e /run/raftvip-track/"+service)
 			return err
 		})
 		if owner = f.waitOwner(documentedVIP, f.machines...); owner == f.machines[0] {
