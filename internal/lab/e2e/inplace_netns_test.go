@@ -46,7 +46,7 @@ func newRestartSite(t *testing.T, raft string, prepare func(restartSite)) restar
 	}
 	t.Cleanup(func() {
 		for _, m := range f.machines {
-			if journal, err := m.Journal(context.WithoutCancel(f.ctx), "raftvip"); t.Failed() {
+			if journal, err := m.Must(context.WithoutCancel(f.ctx), "journalctl --no-pager -o short-precise -u 'raftvip*' -u haproxy"); t.Failed() {
 				t.Log(m.Name, err, journal)
 			}
 		}

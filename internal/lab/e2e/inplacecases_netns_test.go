@@ -75,6 +75,7 @@ func TestRestartCaseOfAServiceThatRestartsToo(t *testing.T) {
 	} {
 		s.awaitPageFrom(s.lb1)
 		s.awaitHealthyPair()
+		time.Sleep(operatorsPause) // the last move drains too
 		socket := get[session](t)(web{}.stream(dialer{from: s.lab.Client(0), to: documentedVIP, port: 80}))
 		s.servesThrough(line, time.Second, func() {
 			must(t, s.lb1.WriteFile("/root/line", line, 0o644))

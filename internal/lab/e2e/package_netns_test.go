@@ -122,7 +122,7 @@ func livesWith(t *testing.T, root string, p packager, files [][]string) {
 	}
 	owns(lb1)
 
-	// An upgrade keeps what was configured and what was stopped, and hands the addresses over.
+	// An upgrade keeps what was configured and what was stopped, and restarts the daemon once.
 	does(lb1, "echo '# mine' >>/etc/raftvip/raftvip.conf")
 	does(lb3, "systemctl stop raftvip")
 	must(t, installs(lb3, 1))
@@ -142,7 +142,7 @@ func livesWith(t *testing.T, root string, p packager, files [][]string) {
 	}
 
 	// What is removed answers no more, and takes part again when it is back.
-	does(lb2, "raftvip transfer lb1 || raftvip status | grep -q 'lb1 owns'")
+	does(lb2, "raftvip transfer lb1 || raftvip status | grep -q 'lb1 serves'")
 	owns(lb1)
 	does(lb1, p.remove)
 	owns(lb2)

@@ -15,6 +15,7 @@ import (
 )
 
 // TestRecipeRestartWithoutAMove follows that section of docs/upgrading.md under a download that outlasts any draining.
+// hook_wait makes a site need those steps. The other sites only upgrade.
 func TestRecipeRestartWithoutAMove(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	binary(t)
@@ -24,9 +25,12 @@ func TestRecipeRestartWithoutAMove(t *testing.T) {
 }
 `
 	for name, tc := range map[string]struct {
-		members int
-		inCloud bool
-	}{"pair": {2, false}, "three nodes": {3, false}, "cloud": {2, true}} {
+		members         int
+		inCloud, byHand bool
+	}{
+		"pair": {2, false, true}, "three nodes": {3, false, true}, "cloud": {2, true, true},
+		"three nodes by default": {3, false, false}, "cloud by default": {2, true, false},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var d day
@@ -44,13 +48,39 @@ func TestRecipeRestartWithoutAMove(t *testing.T) {
 						must(t, d.cloud.Equip(m, binary(t)))
 					}
 					s.run(m, "cat >>"+ownFile+" <<'END'\n"+hooks+"END")
+					if tc.byHand {
+						s.run(m, "sed -i '/^raft {/a hook_wait 1' "+ownFile)
+					}
 				}
 				s.found(s.pair, "--service haproxy --vip "+address)
 			}
 			d.site = newSite(t, r, byRaftvip)
-			d.upgradeInPlace(d.pair[0]) // the founder owns
+			if owner := d.pair[0]; tc.byHand { // the founder owns
+				d.upgradeInPlace(owner)
+			} else {
+				d.upgradeUnnoticed(owner)
+			}
 		})
 	}
+}
+
+func (d *day) upgradeUnnoticed(owner *netlab.Machine) {
+	moves := func() int {
+		if d.cloud == nil {
+			return 0
+		}
+		return d.cloud.Moves()
+	}
+	d.runAll(": >/run/states")
+	finish, before := d.client.hold(), moves()
+	d.run(owner, "dpkg --install /tmp/raftvip.deb")
+	d.wantRestart(owner, wasContinued)
+	time.Sleep(2 * operatorsPause)
+	d.awaitWhole()
+	if err := finish(); err != nil || moves() != before {
+		d.t.Errorf("the provider has moved the address %d times, and the download's error is %v", moves()-before, err)
+	}
+	d.runAll("! grep . /run/states")
 }
 
 func (s *site) upgradeInPlace(owner *netlab.Machine) {
