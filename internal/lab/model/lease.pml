@@ -696,13 +696,6 @@ inline new_process(i, j, k) {
 #else
 #define MAY_CONTINUE(i) n[i].noted && n[i].carried > 0
 #endif
-#ifndef CHANGE
-#define WAIT_FOR_CARRY(i) skip
-#elif defined(NO_WAIT_FOR_CARRY)
-#define WAIT_FOR_CARRY(i) n[i].wait = 0
-#else
-#define WAIT_FOR_CARRY(i) n[i].wait = n[i].carried
-#endif
 
 /* fence.carry, and fence.continueLease in the next process. The first process goes on in between. */
 #define IN_PLACE(i, j, k) \
@@ -710,7 +703,7 @@ inline new_process(i, j, k) {
 		has_carried = 1; n[i].carried = n[i].lease; n[i].noted = 1; ALIKE } \
 	:: d_step { MAY_CONTINUE(i) -> \
 		new_process(i, j, k); \
-		n[i].noted = 0; n[i].prom = 0; WAIT_FOR_CARRY(i); \
+		n[i].noted = 0; n[i].prom = 0; \
 		tidy(i); ALIKE }
 #else
 #define IN_PLACE(i, j, k)
