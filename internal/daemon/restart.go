@@ -74,6 +74,7 @@ func (d *Daemon) resume(ctx context.Context) {
 	} else {
 		d.log.Warn("the lease of the last process has ended before this one was elected")
 	}
+	d.runners.AwaitChecks(ctx) // the log and systemd's status show the priority of the first state
 	if err := d.observers.Continue(d.note.Observed, inTime); err != nil {
 		d.log.Warn("cannot read which hooks the last process has run", "error", err)
 	}

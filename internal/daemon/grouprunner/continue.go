@@ -124,6 +124,14 @@ func (s *Set) Resume(ctx context.Context) (inTime bool) {
 	return inTime
 }
 
+// AwaitChecks returns when the checks of the carried groups have results, a group has left, or the carried lease has ended.
+func (s *Set) AwaitChecks(ctx context.Context) {
+	owns := func(t *Runner, _ inplace.Tenure) bool { return t.Owner.View().Owning }
+	isReady := func(t *Runner, _ inplace.Tenure) bool { return t.Report().Ready }
+	for boottime.Now() < s.restart.before.Until && s.allCarried(owns) && !s.allCarried(isReady) && wait.Sleep(ctx, resumePoll) == nil {
+	}
+}
+
 // AwaitSuccessors returns when this node could hand over as well as before the restart, or the carried lease has ended.
 func (s *Set) AwaitSuccessors(ctx context.Context) {
 	p := s.restart.before
