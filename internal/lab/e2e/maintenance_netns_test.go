@@ -77,6 +77,20 @@ func (b balancers) awaitDrained(m *netlab.Machine) {
 	})
 }
 
+func TestMaintenanceOfAMonth(t *testing.T) {
+	b := newBalancers(t)
+	b.distribute(quickDeb(t, "1.1"), "/tmp/next.deb")
+	b.run(b.lb1, "raftvip set --prefer lb1")
+	// Without the image's policy, the package restarts the daemon as on a server.
+	r := Routine{b.lab, documentedVIP, b.lb1, b.lb2, RaftvipRoutine("rm -f /usr/sbin/policy-rc.d && was=$(systemctl show -p MainPID raftvip) && " +
+		"dpkg --install /tmp/next.deb && test $was != $(systemctl show -p MainPID raftvip)")}
+	must(t, r.Settle(b.ctx))
+	for _, c := range r.Chores() {
+		b.losesNothing(c.Name, func() { must(t, c.Do(b.ctx)) })
+	}
+	t.Log(b.run(b.lb1, "raftvip history"))
+}
+
 func TestMaintenanceEndsKeepAlives(t *testing.T) {
 	b := newBalancers(t)
 	b.run(b.lb1, "raftvip set --prefer lb1")
@@ -128,7 +142,8 @@ func TestMaintenanceSparesAChangedProxy(t *testing.T) {
 		if said, reloaded := drain(); reloaded || !strings.Contains(said, "does not reload haproxy") || !strings.Contains(said, c.why) {
 			t.Errorf("after %s: reloaded: %t; drain says:\n%s", c.change, reloaded, said)
 		}
-		b.run(m, "systemctl reload haproxy")
+		// The command returns before the new worker exists.
+		b.run(m, "was=$("+workers+") && systemctl reload haproxy && while [ $("+workers+") = $was ]; do sleep 0.1; done; sleep 0.5")
 	}
 
 	before := b.run(m, workers)
@@ -137,8 +152,8 @@ func TestMaintenanceSparesAChangedProxy(t *testing.T) {
 		t.Error("a drain without a connection has reloaded the proxy")
 	}
 
-	// A reload at the move would cut the download. The daemon may not signal this master itself.
-	b.run(m, `sed -i 's/^global/&\n hard-stop-after 1s/; /^ *\(user\|group\|stats\) /d' /etc/haproxy/haproxy.cfg && chmod a+r /etc/haproxy/site.pem &&
+	// A reload at the move would cut the download. This master has no socket, and the daemon may not signal it itself.
+	b.run(m, `sed -i 's/^global/&\n hard-stop-after 1s/; /^ *\(user\|group\) /d; s,/run/,/run/lb/,' /etc/haproxy/haproxy.cfg && chmod a+r /etc/haproxy/site.pem &&
 		mkdir -p /etc/systemd/system/haproxy.service.d && printf '[Service]\nUser=haproxy\nAmbientCapabilities=CAP_NET_BIND_SERVICE\nRuntimeDirectory=lb\nExecStart=\nExecStart=/usr/sbin/haproxy -Ws -f /etc/haproxy/haproxy.cfg\n' >/etc/systemd/system/haproxy.service.d/user.conf &&
 		systemctl daemon-reload && systemctl restart haproxy`)
 	b.settle()
@@ -146,25 +161,55 @@ func TestMaintenanceSparesAChangedProxy(t *testing.T) {
 	b.losesNothing("hard-stop-after", func() { t.Log(b.run(m, "raftvip drain --wait --drain-connections 8s 2>&1")) })
 }
 
-func TestMaintenanceRestartsTakeTurns(t *testing.T) {
-	b := newBalancers(t)
+// slowDownStarts makes a restart of HAProxy take a second, as with many certificates.
+func (b balancers) slowDownStarts() {
 	for _, m := range b.machines {
 		b.run(m, `mkdir -p /etc/systemd/system/haproxy.service.d &&
 			printf '[Service]\nExecStartPre=/bin/sleep 1\n' >/etc/systemd/system/haproxy.service.d/slow.conf && systemctl daemon-reload`)
 	}
+}
+
+func (b balancers) restartBoth(owner, standby *netlab.Machine, ownerLater time.Duration) {
+	b.t.Helper()
+	b.losesNothing(fmt.Sprint("the owner ", ownerLater, " after the standby"), func() {
+		var both errgroup.Group
+		for m, after := range map[*netlab.Machine]time.Duration{owner: ownerLater, standby: -ownerLater} {
+			both.Go(func() error {
+				time.Sleep(after)
+				_, err := m.Must(b.ctx, "systemctl restart haproxy")
+				return err
+			})
+		}
+		must(b.t, both.Wait())
+	})
+}
+
+// The stop that comes second must be this release's, because only that one waits.
+func TestMaintenanceBesideThePreviousRelease(t *testing.T) {
+	b := newBalancers(t)
+	b.slowDownStarts()
+	must(t, b.lb2.Install(get[string](t)(previousRelease()), "/usr/sbin/raftvip.new", 0o755))
+	b.run(b.lb2, "mv /usr/sbin/raftvip.new /usr/sbin/raftvip && systemctl restart raftvip")
+	ownedByLB1 := func() {
+		b.eventually("lb1 to own", func() error {
+			_, err := b.lb1.Must(b.ctx, "raftvip status --wait 1m && raftvip transfer lb1")
+			return err
+		})
+		b.awaitDrained(b.lb2)
+	}
+	ownedByLB1()
+	b.restartBoth(b.lb1, b.lb2, 500*time.Millisecond)
+	b.restartBoth(b.lb2, b.lb1, -500*time.Millisecond)
+	ownedByLB1()
+	b.losesNothing("a drain from the older node", func() { b.run(b.lb2, "raftvip drain lb1 --wait") })
+}
+
+func TestMaintenanceRestartsTakeTurns(t *testing.T) {
+	b := newBalancers(t)
+	b.slowDownStarts()
 	for _, ownerLater := range []time.Duration{0, 20 * time.Millisecond, -20 * time.Millisecond, 700 * time.Millisecond, -700 * time.Millisecond} {
 		owner, standby := b.settle()
-		b.losesNothing(fmt.Sprint("the owner ", ownerLater, " after the standby"), func() {
-			var both errgroup.Group
-			for m, after := range map[*netlab.Machine]time.Duration{owner: ownerLater, standby: -ownerLater} {
-				both.Go(func() error {
-					time.Sleep(after)
-					_, err := m.Must(b.ctx, "systemctl restart haproxy")
-					return err
-				})
-			}
-			must(t, both.Wait())
-		})
+		b.restartBoth(owner, standby, ownerLater)
 	}
 	if history := b.run(b.lb1, "raftvip history"); strings.Contains(history, "had lasted") {
 		t.Errorf("the history counts a wait as a failure:\n%s", history)

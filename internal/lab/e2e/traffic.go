@@ -97,6 +97,8 @@ func TrafficDuring(from *netlab.Host, to netip.Addr, f func() error) (seen Traff
 	ctx, stop := context.WithCancel(context.Background())
 	var mu sync.Mutex
 	var clients sync.WaitGroup
+	finish := func() { stop(); clients.Wait() }
+	defer finish() // a test may fail in f
 	for _, c := range []trafficClient{
 		{kind: "keep-alive", to: plain, path: "/", keeps: true}, {kind: "keep-alive", to: plain, path: "/", keeps: true},
 		{kind: "keep-alive", to: secure, path: "/", keeps: true}, {kind: "keep-alive", to: secure, path: "/", keeps: true},
@@ -116,8 +118,7 @@ func TrafficDuring(from *netlab.Host, to netip.Addr, f func() error) (seen Traff
 	}
 	time.Sleep(5 * trafficPause) // until all have connected
 	err = f()
-	stop()
-	clients.Wait()
+	finish()
 	return seen, err
 }
 

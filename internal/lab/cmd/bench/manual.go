@@ -55,6 +55,7 @@ func (b *bench) manualSteps() (out []step, err error) {
 	out = append(out, b.routedSteps()...)
 	out = append(out, b.migrationSteps()...)
 	out = append(out, b.daemonSteps()...)
+	out = append(out, b.routineSteps()...)
 
 	for _, tiebreak := range []string{"lan", ""} {
 		for _, p := range b.builds(0) {

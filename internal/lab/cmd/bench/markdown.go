@@ -112,6 +112,7 @@ no processor stood still for longer than %s ms; "all" has every trial. docs/dev/
 	r.Routed.write(w)
 	r.Migration.write(w)
 	r.Daemon.write(w)
+	r.Routine.write(w)
 	r.writeElections(w)
 	r.writeNetwork(w)
 	r.writeAddresses(w)

@@ -111,3 +111,13 @@ func TestShortRunRenewsOnlyItsRows(t *testing.T) {
 		}
 	}
 }
+
+func TestRoutineIsSummedUpInTheHeadline(t *testing.T) {
+	r := report{Routine: routineResults{{servedPair, "reboot", 10, 0}, {servedPair, "upgrade", 20, 1}, {servedTheirs, "reboot", 9, 4}}}
+	want := []string{"1 of 30", notMeasured, "4 of 9"}
+	for _, old := range []string{"", "| " + r.Routine.headline()[0] + " | old | old | old |\n"} {
+		if rows := r.renewedHeadline("| | a | b | c |\n| --- | --- | --- | --- |\n" + old).rows; len(rows) != 2 || !slices.Equal(rows[1][1:], want) {
+			t.Errorf("the table is %q, want one row with %q", rows, want)
+		}
+	}
+}

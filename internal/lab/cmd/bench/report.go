@@ -35,6 +35,7 @@ type report struct {
 	Routed      routedGaps        `json:"routed,omitzero"`
 	Migration   migrationResults  `json:"migration,omitempty"`
 	Daemon      daemonRestarts    `json:"daemon,omitempty"`
+	Routine     routineResults    `json:"routine,omitempty"`
 
 	Gaps      []gap            `json:"gaps,omitempty"`
 	Elections []election       `json:"elections,omitempty"`

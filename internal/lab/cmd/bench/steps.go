@@ -146,6 +146,9 @@ func (b *bench) steps() ([]step, error) {
 	if b.has(daemonSection) {
 		add(b.daemonSteps()...)
 	}
+	if b.has(routineSection) {
+		add(b.routineSteps()...)
+	}
 	if b.has("elections") {
 		add(b.moreElections(b.elections, sofar))
 	}
