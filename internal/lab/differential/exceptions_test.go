@@ -18,7 +18,7 @@ var examples = map[exception]string{
 	interruptedChange:  "one LAN: the disk of n2 is slow; the tie-breaker is set; after 1s the daemons' port is blocked",
 	laggingGateway:     "one LAN at 30ms: the gateway is slow; n2 loses power",
 	slowDisk:           "one LAN at 30ms: the disk of n2 is slow; the check of n1 fails",
-	reconnection:       "one LAN at 30ms: the switch passes only VRRP; n2 loses its carrier; after 488ms n2 freezes; after 426ms the check of n1 fails",
+	reconnection:       "one LAN at 30ms: the switch passes only VRRP; n2 freezes; after 426ms the check of n1 fails",
 	flappingLink:       "one LAN at 30ms: n2 loses power; n1 loses its carrier; after 2ms n1 regains its carrier",
 	returnedLink:       "one LAN: n2 loses its carrier; n1 loses power; n2 regains its carrier",
 	rejoinedOwners:     "one LAN: the switch drops VRRP too; the daemons' port is blocked; after 3s n1 receives nothing",
