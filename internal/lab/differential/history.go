@@ -92,6 +92,9 @@ func (h *history) note(before *conditions) {
 		if !before.carrier(node, 0) && c.carrier(node, 0) && time.Since(h.rewiredAt) < linksEvery {
 			h.flappedAt = time.Now()
 		}
+		if before.nodes[node].failing && !c.nodes[node].failing { // the check is a tracked interface
+			h.repluggedAt[node] = time.Now()
+		}
 		for link := range c.nodes[node].ports {
 			if !before.carrier(node, link) && c.carrier(node, link) {
 				h.repluggedAt[node] = time.Now()
