@@ -20,20 +20,6 @@ func (f *fleet) startNamingHAProxy() {
 	f.runAll("systemctl start haproxy")
 }
 
-func (f *fleet) pageFrom(m *netlab.Machine) error {
-	if page, err := getPage(dialer{from: f.lab.Client(0), to: documentedVIP, port: web{}.port()}, "/"); page != m.Name {
-		return fmt.Errorf("the client got %q, and not the page of %s: %v", page, m.Name, err)
-	}
-	return nil
-}
-
-func (f *fleet) awaitPageFrom(m *netlab.Machine) {
-	f.t.Helper()
-	began := time.Now()
-	f.eventually("a page", func() error { return f.pageFrom(m) })
-	f.t.Logf("%s serves after %v", m.Name, time.Since(began))
-}
-
 // keepsServing fails unless a machine answers all requests for longer than VRRP needs to preempt.
 func (f *fleet) keepsServing(m *netlab.Machine) {
 	f.t.Helper()

@@ -18,21 +18,6 @@ const startupDelay = 20 * time.Second
 
 var delaysStart = fmt.Sprintf("global_defs {\nvrrp_startup_delay %v\n}\n", startupDelay.Seconds())
 
-// longestGap requests a page during the steps.
-func (f *fleet) longestGap(steps func()) time.Duration {
-	f.t.Helper()
-	r := get[Requests](f.t)(RequestDuring(f.lab.Client(0), documentedVIP, 50*time.Millisecond, func() error { steps(); return nil }))
-	f.t.Logf("requests: %+v", r)
-	return r.Gap
-}
-
-func (f *fleet) servesThrough(what string, most time.Duration, steps func()) {
-	f.t.Helper()
-	if gap := f.longestGap(steps); gap > most {
-		f.t.Errorf("%s has cost the client %v, want at most %v", what, gap, most)
-	}
-}
-
 // newDelayedSite returns a pair under keepalived.
 func newDelayedSite(t *testing.T) (f *fleet, lb1, lb2 *netlab.Machine) {
 	netlab.Require(t, netlab.Deploy)
