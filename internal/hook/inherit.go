@@ -17,8 +17,10 @@ type Inheritance struct {
 	// Unfinished are the positions of the commands that have ended with the predecessor, and must run again.
 	// A FIFO's script then gets the present states.
 	Unfinished map[config.Pos]bool
-	// failures are Reported.Failures. They stand, so that status goes on reporting them.
+	// failures are Reported.Failures. Those commands run again, because operators restart the daemon after a repair.
 	failures map[Subject]map[string]script.Result
+	// restarted means that the predecessor was a process of this node.
+	restarted bool
 }
 
 // inherited is what a predecessor has run for the first state of a subject.
@@ -36,8 +38,11 @@ func (i Inheritance) covers(now Present) bool {
 // done returns the commands of a covered state that need not run.
 func (i Inheritance) done(now Present) done {
 	d := done{}.in(now)
+	if i.restarted && now.Ownership.Repeat != 0 { // the peer has asked this process, before it took the hooks over
+		return d
+	}
 	for _, c := range due(d, now) {
-		if !i.Unfinished[c.hook.Pos] {
+		if _, failed := i.failures[now.Subject][c.hook.Keyword]; !failed && !i.Unfinished[c.hook.Pos] {
 			d = d.after(now, c)
 		}
 	}

@@ -41,7 +41,7 @@ func (h *Hooks) Settled() (all []Reported, ok bool) {
 
 // InheritanceOf returns the Inheritance of a process that has returned these states from Settled.
 func InheritanceOf(all []Reported) Inheritance {
-	i := Inheritance{States: make(map[Subject]State), failures: make(map[Subject]map[string]script.Result)}
+	i := Inheritance{States: make(map[Subject]State), failures: make(map[Subject]map[string]script.Result), restarted: true}
 	for _, r := range all {
 		s := Subject{r.Kind, r.Name}
 		i.States[s], i.failures[s] = r.State, r.Failures

@@ -1,6 +1,7 @@
 package inplace_test
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -528,6 +529,51 @@ func TestFailedHookIsStillReportedAfterARestart(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		if after := s.standby.Status().Health; after.State == api.Healthy || after.Reason != before.Reason {
 			t.Errorf("status says %+v, and said %+v", after, before)
+		}
+	})
+}
+
+func TestRestartRepeatsOnlyAFailedHook(t *testing.T) {
+	build := func(t *testing.T, w *dt.World) {
+		w.Hosting.SetHabit(dt.HookHabit{Fails: true})
+		pair(t, w)
+	}
+	run(t, build, func(s site) {
+		s.Hosting.SetHabit(dt.HookHabit{}) // the operator has repaired it
+		s.restart(s.owner)
+		time.Sleep(10 * time.Second)
+		if got, h := s.Hosting.Requests(), s.owner.Status().Health; len(got) != 1 || strings.Contains(h.Reason, "exited") {
+			t.Errorf("the hooks have asked %v, and status says %q; want one request of the owner", got, h.Reason)
+		}
+		s.restart(s.owner)
+		time.Sleep(10 * time.Second)
+		s.wantUntouched(s.Machines...)
+	})
+}
+
+// The standby has owned in a split, and its slow hook takes the clients away between the owner's two processes.
+func TestRoutedOwnerRepeatsItsHookIfThePeerAsksDuringTheRestart(t *testing.T) {
+	const takes = 20 * time.Second
+	run(t, hosted, func(s site) {
+		s.Hosting.SetHabit(dt.HookHabit{Takes: takes})
+		heal := s.owner.CutFrom(s.standby)
+		time.Sleep(takes / 2)
+		s.Hosting.SetHabit(dt.HookHabit{})
+		heal()
+		time.Sleep(takes/2 - 3*time.Second) // that hook has begun 3 s after the cut, and the owner needs 3 s to leave
+		s.ForgetOverlaps()
+		s.leave(s.owner)
+		s.Hosting.Assign("WEB", s.owner)
+		s.Await(inplace.LeastLease, func() error {
+			if s.Hosting.Holder("WEB") != s.standby {
+				return errors.New("the standby's hook has not ended")
+			}
+			return nil
+		})
+		s.owner.Start()
+		time.Sleep(time.Minute)
+		if s.Owner(dt.VIP) != s.owner || s.Hosting.Holder("WEB") != s.owner {
+			t.Errorf("%v owns, and the provider delivers to %v", s.Owner(dt.VIP), s.Hosting.Holder("WEB"))
 		}
 	})
 }
