@@ -1,6 +1,7 @@
 package inplace
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -48,17 +49,34 @@ func (Systemd) Check(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
-	next, err := systemctl.StopsNext(ctx)
-	if err != nil {
+	restart, err := systemctl.RestartOfThisService(ctx)
+	if err := cmp.Or(err, checkRestart(restart)); err != nil {
 		return err
-	}
-	// Without the daemon, nothing would move the addresses before that stop.
-	if i := slices.IndexFunc(next, func(unit string) bool { return !strings.HasPrefix(unit, "raftvip") }); i >= 0 {
-		return fmt.Errorf("systemd stops %s next", next[i])
 	}
 	// The path may name another file by now.
 	if err := exec.CommandContext(ctx, os.Args[0], "version", "--"+FormatFlag, strconv.Itoa(Format)).Run(); err != nil {
 		return fmt.Errorf("the installed program %s cannot continue this one: %w", os.Args[0], err)
+	}
+	return nil
+}
+
+// checkRestart returns why the addresses must not stay through what systemd does around the two processes.
+func checkRestart(r systemctl.Restart) error {
+	isForeign := func(unit string) bool { return !strings.HasPrefix(unit, "raftvip") }
+	// Without the daemon, nothing would move the addresses before that stop.
+	if i := slices.IndexFunc(r.StopsNext, isForeign); i >= 0 {
+		return fmt.Errorf("systemd stops %s next", r.StopsNext[i])
+	}
+	if i := slices.IndexFunc(r.Waiting, isForeign); i >= 0 {
+		return fmt.Errorf("%s is down until this restart has ended", r.Waiting[i])
+	}
+	// Such a command may give up the owner's role, and no hook would restore it.
+	isAdded := func(command string) bool { return !strings.HasPrefix(command, os.Args[0]+" cleanup") }
+	if i := slices.IndexFunc(r.StopCommands, isAdded); i >= 0 {
+		return fmt.Errorf("the unit's ExecStop= or ExecStopPost= runs %s", r.StopCommands[i])
+	}
+	if r.StartDelay > LeastLease/2 {
+		return fmt.Errorf("the unit's ExecStartPre= took %v in the last start", r.StartDelay.Round(100*time.Millisecond))
 	}
 	return nil
 }

@@ -99,6 +99,30 @@ func TestRestartCaseOfAnEarlierServiceThatStopsNext(t *testing.T) {
 	s.wantRestart(s.lb1, "systemd stops web.service next")
 }
 
+// HAProxy is not tracked, as after a migration, and no node is preferred.
+func TestRestartCaseOfAnOperatorsDropIn(t *testing.T) {
+	for name, c := range map[string]struct{ unit, dropIn, reason string }{
+		"a service waits for the daemon": {"haproxy", "[Unit]\nRequires=raftvip.service\nAfter=raftvip.service\n", "haproxy.service is down until"},
+		"a command releases the service": {"raftvip", "[Service]\nExecStopPost=+systemctl stop --no-block haproxy\n", "ExecStopPost="},
+		"a command delays the start":     {"raftvip", "[Service]\nExecStartPre=+/bin/sleep 6\n", "ExecStartPre="},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newRestartSite(t, "guard auto", func(s restartSite) {
+				s.runAll("sed -i -e '/^heartbeat_timeout/d' -e '/track_service/,+2d' -e 's/priority 150/priority 100/' " + ownFile)
+				must(t, s.lb1.WriteFile("/etc/systemd/system/"+c.unit+".service.d/own.conf", c.dropIn, 0o644))
+				s.run(s.lb1, "systemctl daemon-reload")
+			})
+			s.run(s.lb1, "systemctl daemon-reload") // as an upgrade does
+			s.servesThrough("the restart", 2*time.Second, func() {
+				s.run(s.lb1, restartRaftvip)
+				time.Sleep(inplace.Timeout)
+			})
+			s.wantRestart(s.lb1, c.reason)
+			s.says(s.lb1, "cat /root/hooks", "ran stop")
+		})
+	}
+}
+
 // beginSlowRestart returns between the two processes. The second one starts after a command.
 func (s restartSite) beginSlowRestart(command string) {
 	must(s.t, s.lb1.WriteFile("/run/systemd/system/raftvip.service.d/slow.conf", "[Service]\nExecStartPre="+command+"\n", 0o644))

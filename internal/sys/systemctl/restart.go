@@ -2,10 +2,12 @@ package systemctl
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path"
 	"slices"
 	"strings"
+	"time"
 )
 
 // RestartsThisService reports whether systemd stops the service of this process in order to start it again. That is
@@ -19,14 +21,52 @@ func RestartsThisService(ctx context.Context) bool {
 	return err == nil && slices.Contains(parseJobs(list), job{unit, "restart", "running"})
 }
 
-// StopsNext returns the services that systemd will stop or restart as soon as the service of this process has stopped.
-func StopsNext(ctx context.Context) ([]string, error) {
+// A Restart is what systemd does around the two processes of a service that it restarts.
+type Restart struct {
+	// StopsNext are the units that it stops or restarts as soon as the service has stopped.
+	StopsNext []string
+	// Waiting are the services that are down until the next process is ready.
+	Waiting []string
+	// StopCommands are the command lines of ExecStop= and ExecStopPost=.
+	StopCommands []string
+	// StartDelay is how long the commands before the main process took in the last start.
+	StartDelay time.Duration
+}
+
+// RestartOfThisService describes the running restart of the service of this process.
+func RestartOfThisService(ctx context.Context) (Restart, error) {
 	list, err := Run(ctx, "list-jobs", "--no-legend", "--full")
 	if err != nil {
-		return nil, err
+		return Restart{}, err
 	}
-	after, err := Run(ctx, "show", "--value", "--property", "After", thisService())
-	return stopsAmong(parseJobs(list), strings.Fields(after)), err
+	const properties = "After,Before,ExecStop,ExecStopPost,ExecStartPre,InactiveExitTimestampMonotonic,ExecMainStartTimestampMonotonic"
+	shown, err := Run(ctx, "show", "--property", properties, thisService())
+	return restartOf(parseJobs(list), shown), err
+}
+
+func restartOf(jobs []job, shown string) (r Restart) {
+	values := make(map[string]string)
+	for line := range strings.Lines(shown) {
+		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		values[key] = value
+		if _, command, ok := strings.Cut(value, "argv[]="); ok && strings.HasPrefix(key, "ExecStop") {
+			command, _, _ = strings.Cut(command, " ; ignore_errors=")
+			r.StopCommands = append(r.StopCommands, command)
+		}
+	}
+	r.StopsNext = stopsAmong(jobs, strings.Fields(values["After"]))
+	later := strings.Fields(values["Before"])
+	for _, j := range jobs { // a restart's job becomes a start when its unit has stopped
+		if j.kind == "start" && strings.HasSuffix(j.unit, ".service") && slices.Contains(later, j.unit) {
+			r.Waiting = append(r.Waiting, j.unit)
+		}
+	}
+	began, noBeginning := time.ParseDuration(values["InactiveExitTimestampMonotonic"] + "us")
+	started, noStart := time.ParseDuration(values["ExecMainStartTimestampMonotonic"] + "us")
+	if values["ExecStartPre"] != "" && errors.Join(noBeginning, noStart) == nil {
+		r.StartDelay = started - began
+	}
+	return r
 }
 
 // thisService returns the unit of this process, or "".

@@ -1,8 +1,10 @@
 package systemctl
 
 import (
+	"reflect"
 	"slices"
 	"testing"
+	"time"
 )
 
 func TestServiceIsFoundInBothKindsOfControlGroups(t *testing.T) {
@@ -17,5 +19,24 @@ func TestOnlyStopsOfEarlierUnitsFollowThisOne(t *testing.T) {
 	jobs := parseJobs("12 raftvip.service restart running\n13 web.service restart waiting\n14 db.service  start   waiting\n15 cron.service stop running\n")
 	if got := stopsAmong(jobs, []string{"web.service", "db.service"}); !slices.Equal(got, []string{"web.service"}) {
 		t.Errorf("%v stop next, among %v", got, jobs)
+	}
+}
+
+func TestRestartIsReadFromTheJobsAndTheUnit(t *testing.T) {
+	jobs := parseJobs("12 raftvip.service restart running\n13 web.service start waiting\n14 db.service start running\n15 multi-user.target start waiting\n")
+	const unit = `ExecMainStartTimestampMonotonic=9500000
+ExecStopPost={ path=/usr/sbin/raftvip ; argv[]=/usr/sbin/raftvip cleanup ; ignore_errors=no ; pid=0 }
+ExecStopPost={ path=/bin/sh ; argv[]=/bin/sh -c a ; b ; ignore_errors=no ; pid=0 }
+Before=web.service multi-user.target
+After=db.service
+InactiveExitTimestampMonotonic=3500000
+`
+	want := Restart{Waiting: []string{"web.service"}, StopCommands: []string{"/usr/sbin/raftvip cleanup", "/bin/sh -c a ; b"}}
+	if got := restartOf(jobs, unit); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	want.StartDelay = 6 * time.Second
+	if got := restartOf(jobs, unit+"ExecStartPre={ path=/bin/sleep ; argv[]=/bin/sleep 6 ; ignore_errors=no ; pid=0 }"); !reflect.DeepEqual(got, want) {
+		t.Errorf("with ExecStartPre=, got %+v, want %+v", got, want)
 	}
 }
