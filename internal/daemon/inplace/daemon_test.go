@@ -343,6 +343,7 @@ func serviceRestartDrains(t *testing.T, after time.Duration, files ...string) {
 	}
 	run(t, build, func(s site) {
 		s.owner.Connect(dt.VIP)
+		s.owner.Units.SlowDown(time.Second / 2) // the stop may begin before the next process has set its tracking up
 		s.restart(s.owner)
 		time.Sleep(after)
 		s.owner.Units.BeginStop(haproxy)

@@ -43,7 +43,7 @@ func (a answer) refutes(marker time.Time) bool {
 //
 // judge derives one of three states from the other fields, and writes it to shown. The first row that fits applies:
 //
-//	checking  Track has not returned yet, and systemd has not answered, or calls a service without a marker up.
+//	checking  Track has not returned yet, no marker has gone, and systemd has not answered, or calls a service without a marker up.
 //	up        A marker exists, systemd's answer does not refute it, and the service does not hang.
 //	down      Any other case.
 //
@@ -189,7 +189,8 @@ func (t *tracked) runs() bool { return !t.marker.IsZero() && !t.answer.refutes(t
 func (t *tracked) judge(now time.Time) {
 	s := &t.shown
 	awaitsMarker := t.marker.IsZero() && t.answer.settledUp()
-	s.Checking = !t.setUp && (!t.answer.given || awaitsMarker)
+	isUnknown := !t.setUp && t.lastRun == 0 // a marker that has gone shows that the tracking works
+	s.Checking = isUnknown && (!t.answer.given || awaitsMarker)
 	s.Presumed = s.Checking && !t.answer.given && t.marker.IsZero()
 	s.Full, s.ReloadFailed, s.Error = t.stall.full(), t.reloadFailed(), ""
 	s.Unbound, s.Starting = "", false
