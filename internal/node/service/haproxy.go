@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// This file finds the changes to HAProxy's servers that a reload would undo.
+// This file finds the state of HAProxy that a reload would undo.
 
 // answerWithin limits a question to HAProxy's runtime API.
 const answerWithin = 2 * time.Second
@@ -22,8 +22,12 @@ const answerWithin = 2 * time.Second
 // The bits of srv_admin_state in "show servers state".
 const forcedMaintenance, configuredMaintenance, forcedDrain = 0x01, 0x04, 0x08
 
-// serversUnchanged returns an error unless a reload would leave all servers as they are.
-func serversUnchanged(ctx context.Context, line []string, conf directives) error {
+// stateSurvives returns an error unless a reload would leave the servers, the clients' choice of them, the maps and the ACLs as they are.
+func stateSurvives(ctx context.Context, line []string, conf directives) error {
+	isLocal := func(table []string) bool { return !slices.Contains(table, "peers") }
+	if len(conf.named("stick")) > 0 && slices.ContainsFunc(conf.named("stick-table"), isLocal) {
+		return errors.New("a reload would forget which server each client sticks to, because a stick table has no peers")
+	}
 	if slices.ContainsFunc(conf.named("load-server-state-from-file"), func(args []string) bool { return args[0] != "none" }) {
 		return errors.New("a reload would apply a saved state of its servers")
 	}
@@ -34,11 +38,15 @@ func serversUnchanged(ctx context.Context, line []string, conf directives) error
 		}
 		return nil // nothing can have changed them
 	}
-	table, err := askHAProxy(ctx, address, prefix+"show servers state")
+	ask := func(command string) (string, error) { return askHAProxy(ctx, address, prefix+command) }
+	table, err := ask("show servers state")
 	if err != nil {
 		return fmt.Errorf("the state of its servers is unknown: %w", err)
 	}
-	return unchangedIn(table, conf)
+	if err := unchangedIn(table, conf); err != nil {
+		return err
+	}
+	return patternsUnchanged(ask)
 }
 
 // runtimeAPI returns the master's socket, or else the first stats socket, and the prefix of a command for the worker.

@@ -140,7 +140,7 @@ func (p proxy) examine(ctx context.Context, pid int, loaded time.Time, job strin
 	case !goesOn: // a file that only the proxy can see, as in a container, sets no lead
 		return p.lead(conf), nil
 	case err == nil && p.hasRuntimeAPI:
-		err = serversUnchanged(ctx, line, conf)
+		err = stateSurvives(ctx, line, conf)
 	}
 	return p.lead(conf), err
 }

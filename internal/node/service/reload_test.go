@@ -3,6 +3,7 @@ package service
 import (
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -100,13 +101,43 @@ func TestServersThatWereChangedAtRunTime(t *testing.T) {
 		t.Error("a refusal passes as unchanged")
 	}
 	for text, unchanged := range map[string]bool{
-		"stats uri /":                        true,
-		"stats admin if TRUE":                false,
-		"load-server-state-from-file global": false,
-		"stats socket " + t.TempDir() + "/x": false,
+		"stats uri /": true,
+		"stick-table type ip size 1k store http_req_rate(10s)": true,
+		"stick-table type ip size 1k peers both\nstick on src": true,
+		"stick-table type ip size 1k\nstick on src":            false,
+		"stats admin if TRUE":                                  false,
+		"load-server-state-from-file global":                   false,
+		"stats socket " + t.TempDir() + "/x":                   false,
 	} {
-		if err := serversUnchanged(t.Context(), nil, parsed(text)); (err == nil) != unchanged {
+		if err := stateSurvives(t.Context(), nil, parsed(text)); (err == nil) != unchanged {
 			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestPatternsThatWereChangedAtRunTime(t *testing.T) {
+	dir := t.TempDir()
+	testutil.WriteFile(t, dir+"/a.map", "# live\nsite \t blue one\r\n\n  b 2\n", 0o600)
+	testutil.WriteFile(t, dir+"/large.map", strings.Repeat("#", maxPatternFile+1), 0o600)
+	for _, c := range []struct {
+		file, entries string
+		unchanged     bool
+	}{
+		{"a.map", "0x1 b 2\n0x2 site blue one\n\n", true},
+		{"a.map", "0x1 b 2\n0x2 site green\n\n", false},
+		{"a.map", "0x1 b 2\n\n", false},
+		{"virtual.map", "\n", true},
+		{"virtual.map", "0x1 b 2\n\n", false},
+		{"large.map", "\n", false},
+	} {
+		answers := map[string]string{
+			"show acl":    "# id (file) description\n0 () acl 'src' file 'h.cfg' line 8.\n",
+			"show acl #0": "0x3 192.0.2.1\n",
+			"show map":    "# id (file) description\n5 (" + dir + "/" + c.file + ") pattern loaded from file\n",
+			"show map #5": c.entries,
+		}
+		if err := patternsUnchanged(func(command string) (string, error) { return answers[command], nil }); (err == nil) != c.unchanged {
+			t.Errorf("%s with %q: %v", c.file, c.entries, err)
 		}
 	}
 }
