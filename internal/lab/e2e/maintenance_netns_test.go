@@ -113,42 +113,48 @@ func TestMaintenanceEndsKeepAlives(t *testing.T) {
 	})
 }
 
+const (
+	newestWorker = "pgrep --newest --exact haproxy"
+	// reloadHAProxy waits for the new worker, which systemctl does not.
+	reloadHAProxy = "was=$(" + newestWorker + ") && systemctl reload haproxy && while [ $(" + newestWorker + ") = $was ]; do sleep 0.1; done; sleep 0.5"
+)
+
+// tellHAProxy returns a line of shell that sends a command to the runtime API, and prints the answer.
+func tellHAProxy(command string) string {
+	return `python3 -c 'import socket; s = socket.socket(socket.AF_UNIX); s.connect("/run/haproxy-admin.sock"); s.sendall(b"` + command + `\n"); print(s.makefile().read())'`
+}
+
 func TestMaintenanceSparesAChangedProxy(t *testing.T) {
 	b := newBalancers(t)
 	m, _ := b.settle()
-	const workers = "pgrep --newest --exact haproxy"
-	admin := func(command string) string {
-		return `python3 -c 'import socket; s = socket.socket(socket.AF_UNIX); s.connect("/run/haproxy-admin.sock"); s.sendall(b"` + command + `\n"); s.recv(999)'`
-	}
 	drain := func() (said string, reloaded bool) {
 		b.settle()
 		b.run(m, "raftvip transfer --drain-connections 0 "+m.Name)
-		before := b.run(m, workers)
+		before := b.run(m, newestWorker)
 		get[Traffic](t)(TrafficDuring(b.lab.Client(0), documentedVIP, func() error {
 			said = b.run(m, "raftvip drain --drain-connections 2s 2>&1 && raftvip drain --wait && raftvip undrain")
 			return nil
 		}))
 		t.Log(said)
-		return said, b.run(m, workers) != before
+		return said, b.run(m, newestWorker) != before
 	}
 	for _, c := range []struct{ change, why string }{
-		{admin("set weight web/web1 7"), "web/web1"},
-		{admin("set server web/web1 addr 192.0.2.99"), "web/web1"},
-		{admin("disable server web/web1"), "web/web1"},
-		{admin("add server web/web2 192.0.2.99:80"), "web/web2"},
+		{tellHAProxy("set weight web/web1 7"), "web/web1"},
+		{tellHAProxy("set server web/web1 addr 192.0.2.99"), "web/web1"},
+		{tellHAProxy("disable server web/web1"), "web/web1"},
+		{tellHAProxy("add server web/web2 192.0.2.99:80"), "web/web2"},
 		{"echo '# edited' >>/etc/haproxy/haproxy.cfg", "/etc/haproxy/haproxy.cfg"},
 	} {
 		b.run(m, c.change)
 		if said, reloaded := drain(); reloaded || !strings.Contains(said, "does not reload haproxy") || !strings.Contains(said, c.why) {
 			t.Errorf("after %s: reloaded: %t; drain says:\n%s", c.change, reloaded, said)
 		}
-		// The command returns before the new worker exists.
-		b.run(m, "was=$("+workers+") && systemctl reload haproxy && while [ $("+workers+") = $was ]; do sleep 0.1; done; sleep 0.5")
+		b.run(m, reloadHAProxy)
 	}
 
-	before := b.run(m, workers)
+	before := b.run(m, newestWorker)
 	b.run(m, "raftvip transfer "+m.Name+" && raftvip drain --wait && raftvip undrain")
-	if b.run(m, workers) != before {
+	if b.run(m, newestWorker) != before {
 		t.Error("a drain without a connection has reloaded the proxy")
 	}
 
@@ -159,6 +165,43 @@ func TestMaintenanceSparesAChangedProxy(t *testing.T) {
 	b.settle()
 	b.run(m, "raftvip transfer "+m.Name)
 	b.losesNothing("hard-stop-after", func() { t.Log(b.run(m, "raftvip drain --wait --drain-connections 8s 2>&1")) })
+}
+
+func TestMaintenanceKeepsMapsAndSessions(t *testing.T) {
+	b := newBalancers(t)
+	m, _ := b.settle()
+	const lists = `cd /etc/haproxy && printf '# live\nsite \t blue\n\n' >live.map && echo 192.0.2.98 >deny.acl &&
+		printf ' http-request deny if { src -f /etc/haproxy/deny.acl }\n http-request set-header Live %%[str(site),map(/etc/haproxy/live.map)]\n' >>haproxy.cfg`
+	const sessions = `printf ' stick-table type ip size 1k\n stick on src\n' >>/etc/haproxy/haproxy.cfg`
+	for _, c := range []struct{ edit, change, show, kept string }{
+		{edit: lists},
+		{"true", "set map /etc/haproxy/live.map site green", "show map /etc/haproxy/live.map", "green"},
+		{"true", "add acl /etc/haproxy/deny.acl 192.0.2.99", "show acl /etc/haproxy/deny.acl", "192.0.2.99"},
+		{sessions, "set table web key 192.0.2.99 data.server_id 2", "show table web", "192.0.2.99"},
+	} {
+		b.run(m, c.edit+" && sleep 0.1 && "+reloadHAProxy)
+		b.settle()
+		b.run(m, "raftvip transfer --drain-connections 0 "+m.Name+" && "+tellHAProxy(c.change))
+		var said string
+		get[Traffic](t)(TrafficDuring(b.lab.Client(0), documentedVIP, func() error {
+			said = b.run(m, "raftvip drain --wait --drain-connections 2s 2>&1 && raftvip undrain")
+			return nil
+		}))
+		if has := b.run(m, tellHAProxy(c.show)); !strings.Contains(has, c.kept) || strings.Contains(said, "has reloaded") != (c.kept == "") {
+			t.Errorf("after %q, HAProxy has:\n%s\ndrain has said:\n%s", c.change, has, said)
+		}
+	}
+}
+
+// systemd skips ExecStop= of a unit that reloads, and the tracking unit reloads with its service.
+func TestMaintenanceRestartRightAfterAReload(t *testing.T) {
+	b := newBalancers(t)
+	b.slowDownStarts()
+	m, _ := b.settle()
+	b.run(m, `mkdir -p /etc/systemd/system/raftvip-track@haproxy.service.d &&
+		printf '[Service]\nExecReload=/bin/sleep 10\n' >/etc/systemd/system/raftvip-track@haproxy.service.d/slow.conf && systemctl daemon-reload`)
+	b.losesNothing("a reload and a restart", func() { b.run(m, reloadHAProxy+" && systemctl restart haproxy") })
+	b.settle()
 }
 
 // slowDownStarts makes a restart of HAProxy take a second, as with many certificates.
