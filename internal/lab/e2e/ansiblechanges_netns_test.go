@@ -68,8 +68,8 @@ func TestAnsiblePair(t *testing.T) {
 	get[string](t)(c.shell("cp " + quickDeb(t, "1.1") + " raftvip.deb"))
 	get[string](t)(c.play(""))
 	c.run(c.machines[0], "timeout 30 sh -c 'until raftvip status | grep \"survives the loss of 1\"; do sleep 0.2; done'")
-	if out := c.run(c.machines[0], "raftvip history"); !strings.Contains(out, "is stopping") || strings.Contains(out, "stand-in") || strings.Contains(out, "quorum") {
-		t.Errorf("the upgrade was not a planned move:\n%s", out)
+	if out := c.run(c.machines[0], "raftvip history"); !strings.Contains(out, "lb1 kept the addresses") || strings.Contains(out, "stand-in") || strings.Contains(out, "quorum") {
+		t.Errorf("the upgrade has not left the address in place:\n%s", out)
 	}
 	c.waitOwner(documentedVIP, c.machines[0])
 	c.run(c.machines[0], "systemctl stop haproxy")
