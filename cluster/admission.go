@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/transport/port"
 )
 
 // occupant returns the other member that is at an address. A fresh report overrides the state, so a

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/transport/port"
 )
 
 const (

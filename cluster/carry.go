@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"github.com/raftvip/raftvip/cluster/group"
-	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // A Predecessor is the last process of this node, which has exited while its kernel went on serving. Only one

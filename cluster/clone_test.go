@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/group"
-	"github.com/raftvip/raftvip/cluster/identity"
-	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/machine"
-	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/internal/transport/identity"
+	"github.com/raftvip/raftvip/internal/transport/pki"
+	"github.com/raftvip/raftvip/internal/transport/port"
 )
 
 // copyDir copies a data directory as an operator would, or a snapshot of its disk.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/port"
-	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/internal/transport/pki"
+	"github.com/raftvip/raftvip/internal/transport/port"
 )
 
 // A machine that stands still takes connections, and never answers.

@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/group"
-	"github.com/raftvip/raftvip/cluster/identity"
-	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/display"
-	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/transport/identity"
+	"github.com/raftvip/raftvip/internal/transport/pki"
+	"github.com/raftvip/raftvip/internal/transport/port"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
 // initDataDir creates a temporary data directory as "raftvip init" does. Programs in other modules

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/raftvip/raftvip/cluster/group"
-	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // Members compare their ownership groups when they exchange notes. The default group is compared in

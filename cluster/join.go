@@ -9,9 +9,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/transport/pki"
+	"github.com/raftvip/raftvip/internal/transport/port"
 )
 
 func proofMatches(proof, hash string) bool { return pki.ProofMatches(proof, hash) }

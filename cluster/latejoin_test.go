@@ -7,8 +7,8 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
 // TestReturningVoterFollowsALeaderThatJoinedMeanwhile: a voter comes back that has never heard of the

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
 // A node tests its disk in the directory of the Raft log. That must keep the term, leave no file, and clear an earlier fault.

@@ -18,16 +18,16 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/raftvip/raftvip/cluster/beat"
 	"github.com/raftvip/raftvip/cluster/group"
-	"github.com/raftvip/raftvip/cluster/identity"
-	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/pair"
-	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/transport/beat"
+	"github.com/raftvip/raftvip/internal/transport/identity"
+	"github.com/raftvip/raftvip/internal/transport/pki"
+	"github.com/raftvip/raftvip/internal/transport/port"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 

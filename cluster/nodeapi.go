@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/group"
-	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pair"
+	"github.com/raftvip/raftvip/internal/transport/port"
 )
 
 // handleHello replies to any holder of the cluster secret.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/group"
-	"github.com/raftvip/raftvip/cluster/port"
+	"github.com/raftvip/raftvip/internal/transport/port"
 )
 
 // Releases are collected for gatherFor, plus gatherEach per ownership group, so that one message

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/beat"
+	"github.com/raftvip/raftvip/internal/transport/beat"
 )
 
 // An unchanged report is not sent again. Each datagram of a beat lists the stamps of reports with

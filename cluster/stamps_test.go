@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/beat"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/internal/transport/beat"
 )
 
 // stampedTable is the table of self at one minute. Node a leads. The reports of a, b and c have the

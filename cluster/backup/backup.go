@@ -14,9 +14,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/transport/identity"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
 // A backup file has a line with the magic string and the version, a line with the SHA-256 of the

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftvip/raftvip/cluster/beat"
+	"github.com/raftvip/raftvip/internal/transport/beat"
 )
 
 // beaten is what a beat of a leader makes of the rig, which has another leader's log.

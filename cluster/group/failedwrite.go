@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // After two kinds of failed write, Raft's memory differs from its log until a restart:

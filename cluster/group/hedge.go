@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
 
-	"github.com/raftvip/raftvip/cluster/beat"
+	"github.com/raftvip/raftvip/internal/transport/beat"
 )
 
 // A pre-vote, vote or heartbeat whose reply is late is also sent as a repeated call (beat.Sender.Call),

@@ -15,10 +15,10 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
 
-	"github.com/raftvip/raftvip/cluster/identity"
-	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/transport/identity"
+	"github.com/raftvip/raftvip/internal/transport/port"
 )
 
 // Limits for inbound Raft connections. The wire format is that of raft.NetworkTransport, which lets

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"github.com/raftvip/raftvip/cluster/port"
+	"github.com/raftvip/raftvip/internal/transport/port"
 )
 
 // A network is the Raft transport of a group over the node's port.

@@ -1,6 +1,6 @@
 package group
 
-import "github.com/raftvip/raftvip/cluster/identity"
+import "github.com/raftvip/raftvip/internal/transport/identity"
 
 // progress records what other nodes have on disk in one group, so that a rollback is detected.
 type progress struct {

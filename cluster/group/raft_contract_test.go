@@ -11,9 +11,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftvip/raftvip/cluster/identity"
-	"github.com/raftvip/raftvip/cluster/raftlog"
+	"github.com/raftvip/raftvip/cluster/internal/raftlog"
 	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // Each test here is a behaviour of hashicorp/raft on which this package relies. If one fails after an

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftvip/raftvip/cluster/beat"
+	"github.com/raftvip/raftvip/internal/transport/beat"
 )
 
 // Groups whose members are in another log.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/raftvip/raftvip/cluster/beat"
+	"github.com/raftvip/raftvip/internal/transport/beat"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/raftvip/raftvip/cluster/beat"
+	"github.com/raftvip/raftvip/internal/transport/beat"
 )
 
 // A simConn carries beats on a simNet: they may be lost, come late, twice, or in another

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // epochLevel is the first feature level that supports recovery epochs.

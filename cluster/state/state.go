@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // Format is the newest format of the replicated state that this program reads. The program writes

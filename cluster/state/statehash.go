@@ -10,7 +10,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // keptStates is the number of recent states kept for comparison. A report may be some seconds old,

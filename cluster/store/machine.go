@@ -7,8 +7,8 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/machine"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // Files of a data directory that say whether it may be used here.

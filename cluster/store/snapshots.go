@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
-	"github.com/raftvip/raftvip/cluster/raftlog"
+	"github.com/raftvip/raftvip/cluster/internal/raftlog"
 )
 
 const (

@@ -6,10 +6,10 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // Version is the version of these types. It increases when a field changes its meaning or is

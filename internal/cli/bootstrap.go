@@ -24,14 +24,14 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
-	"github.com/raftvip/raftvip/internal/node/advertise"
+	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/network/advertise"
 	"github.com/raftvip/raftvip/internal/node/datafiles"
-	"github.com/raftvip/raftvip/internal/node/keepalived"
-	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/node/settings"
-	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/service"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 	"github.com/raftvip/raftvip/internal/vipaddr"
 )
 

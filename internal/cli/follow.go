@@ -13,9 +13,9 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
-	"github.com/raftvip/raftvip/internal/node/clientpath"
-	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/network/clientpath"
 	"github.com/raftvip/raftvip/internal/node/settings"
+	"github.com/raftvip/raftvip/internal/service"
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
 	"github.com/raftvip/raftvip/internal/sys/tcpport"
 )

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // vip returns the i-th virtual address.

@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 func TestRolledBackNodeIsDetected(t *testing.T) {

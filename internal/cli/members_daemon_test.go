@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
 // startPeers builds a cluster of three from peers and secret_file, and returns the path of that file.

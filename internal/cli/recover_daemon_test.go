@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/cli"
 	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // awaitLostQuorum waits until status names the missing nodes and advises a recovery.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
 func secretCommand(g *globals) *cobra.Command {

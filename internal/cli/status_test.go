@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // TestStatusText: what is printed of the voters and of the owner fits together.

@@ -7,8 +7,8 @@ import (
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/hint"
-	"github.com/raftvip/raftvip/internal/node/cards"
-	"github.com/raftvip/raftvip/internal/node/cards/survey"
+	"github.com/raftvip/raftvip/internal/network/cards"
+	"github.com/raftvip/raftvip/internal/network/cards/survey"
 	"github.com/raftvip/raftvip/internal/pair/lan"
 )
 

@@ -3,11 +3,11 @@ package daemon
 import (
 	"context"
 
-	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/internal/connections"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/transport/port"
 )
 
 // openConnections builds the service that drains and resets connections. A witness has none.

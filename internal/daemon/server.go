@@ -4,8 +4,8 @@ import (
 	"github.com/raftvip/raftvip/cluster/backup"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/health"
 	"github.com/raftvip/raftvip/internal/node/configfile"
-	"github.com/raftvip/raftvip/internal/node/health"
 	"github.com/raftvip/raftvip/internal/server"
 )
 

@@ -7,10 +7,10 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
-	"github.com/raftvip/raftvip/internal/node/advertise"
-	"github.com/raftvip/raftvip/internal/node/clientpath"
-	"github.com/raftvip/raftvip/internal/node/knock"
-	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/network/advertise"
+	"github.com/raftvip/raftvip/internal/network/clientpath"
+	"github.com/raftvip/raftvip/internal/network/knock"
+	"github.com/raftvip/raftvip/internal/service"
 )
 
 // openServices builds the parts that watch this node's services and the other nodes' ports.

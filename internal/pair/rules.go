@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // A Stance is a node's relation to the third vote in one round.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 const timeout = 300 * time.Millisecond

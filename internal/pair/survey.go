@@ -3,8 +3,8 @@ package pair
 import (
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // A survey sums up the views of this node's groups.

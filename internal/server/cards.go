@@ -5,8 +5,8 @@ import (
 	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/doctor"
-	"github.com/raftvip/raftvip/internal/node/cards"
-	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/health"
+	"github.com/raftvip/raftvip/internal/network/cards"
 )
 
 func cardFindings(s *state.State, reports map[string]health.Seen) []cards.Finding {

@@ -8,9 +8,9 @@ import (
 	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/doctor"
-	"github.com/raftvip/raftvip/internal/node/clientpath"
-	"github.com/raftvip/raftvip/internal/node/health"
-	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/health"
+	"github.com/raftvip/raftvip/internal/network/clientpath"
+	"github.com/raftvip/raftvip/internal/service"
 )
 
 // This file finds signs that clients may be unserved while the cluster is healthy. All are guesses, and so warnings.

@@ -12,8 +12,8 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
-	"github.com/raftvip/raftvip/internal/node/health"
-	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/health"
+	"github.com/raftvip/raftvip/internal/service"
 	"github.com/raftvip/raftvip/internal/sys/sysctl"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
-	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/health"
 )
 
 // findDetours reports a node that is not reached where it advertises. All other findings about paths assume that it is.

@@ -19,7 +19,7 @@ import (
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
-	"github.com/raftvip/raftvip/internal/node/clientpath"
+	"github.com/raftvip/raftvip/internal/network/clientpath"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip/guard"
 )

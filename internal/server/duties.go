@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/health"
 )
 
 // findLacks reports each node whose file lacks what another node runs for an address.

@@ -10,11 +10,11 @@ import (
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/doctor"
-	"github.com/raftvip/raftvip/internal/node/clientpath"
-	"github.com/raftvip/raftvip/internal/node/keepalived"
-	"github.com/raftvip/raftvip/internal/node/service"
-	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/network/clientpath"
+	"github.com/raftvip/raftvip/internal/service"
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 	"github.com/raftvip/raftvip/vip"
 )
 

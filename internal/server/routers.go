@@ -7,7 +7,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/health"
 )
 
 // virtualRouters is the status of all instances that speak VRRP on this node.

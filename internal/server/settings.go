@@ -10,8 +10,8 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
-	"github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/node/settings"
+	"github.com/raftvip/raftvip/internal/service"
 )
 
 func (srv *Server) settingsRoutes(node, control *http.ServeMux) {

@@ -13,8 +13,8 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/node/advertise"
-	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/network/advertise"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
 // joinWithin bounds the exchange of a token.

@@ -13,11 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/beat"
-	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/internal/transport/beat"
+	"github.com/raftvip/raftvip/internal/transport/pki"
+	"github.com/raftvip/raftvip/internal/transport/port"
 )
 
 // attack has whoever holds a cluster's secret do to its witness what it can, until ctx ends:

@@ -6,8 +6,8 @@ import (
 	"net"
 
 	"github.com/raftvip/raftvip/cluster"
-	"github.com/raftvip/raftvip/internal/node/advertise"
-	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/network/advertise"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
 // A network connects a witness to the members of its clusters.

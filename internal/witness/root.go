@@ -12,7 +12,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
 // clustersDir has a data directory for each cluster, called by its ID.

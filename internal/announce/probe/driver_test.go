@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/testutil/guardtest"
 	"github.com/raftvip/raftvip/vip/guard"
-	"github.com/raftvip/raftvip/vip/guard/guardtest"
 )
 
 // A bench is a driver whose node owns until it does not.

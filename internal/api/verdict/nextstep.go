@@ -3,10 +3,10 @@ package verdict
 import (
 	"slices"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/hint"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // removedFix is the next step on a node that was removed.

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // The rules in this file ask what is wrong with single nodes.

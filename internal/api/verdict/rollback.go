@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/hint"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // rollbacks names a recovery where nodes that were rolled back leave no member that could replace them.

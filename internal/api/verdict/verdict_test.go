@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 var address = api.Address{Prefix: netip.MustParsePrefix("192.0.2.10/24"), Instance: "web", State: "present"}

@@ -13,7 +13,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/configfile"
-	units "github.com/raftvip/raftvip/internal/node/service"
+	units "github.com/raftvip/raftvip/internal/service"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/keepalived"
 	"github.com/raftvip/raftvip/internal/node/configfile"
-	"github.com/raftvip/raftvip/internal/node/keepalived"
 )
 
 // This file shows keepalived its files without their hooks. Copies are mounted over the files, which do not change.

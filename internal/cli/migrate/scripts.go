@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/node/keepalived"
+	"github.com/raftvip/raftvip/internal/keepalived"
 )
 
 // This file finds the hooks that keepalived is running. They end with it, so raftvip must run them again.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/raftvip/raftvip/internal/node/keepalived"
+	"github.com/raftvip/raftvip/internal/keepalived"
 )
 
 func TestOnlyASingleSystemdKeepalivedIsChosen(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/health"
 	"github.com/raftvip/raftvip/internal/policy"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/health"
 )
 
 func TestSimultaneousElectionsShareTheReports(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/service"
 	"github.com/raftvip/raftvip/internal/testutil"
 	dt "github.com/raftvip/raftvip/internal/testutil/daemontest"
 )

@@ -8,7 +8,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
 // A Cause is why a connection could not be made or used. Another node may have found it.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/pki"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
 func TestAdviceFitsTheError(t *testing.T) {

@@ -21,11 +21,11 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
 
-	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
+	"github.com/raftvip/raftvip/internal/transport/pki"
+	"github.com/raftvip/raftvip/internal/transport/port"
 	"github.com/raftvip/raftvip/vip"
 )
 

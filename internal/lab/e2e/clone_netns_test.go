@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 var bg = context.Background()

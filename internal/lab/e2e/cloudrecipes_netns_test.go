@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/service"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/machine"
-	"github.com/raftvip/raftvip/internal/node/service"
+	"github.com/raftvip/raftvip/internal/service"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
 // A podSpec has the fields of a Pod's or a DaemonSet's spec that decide whether raftvip can work.

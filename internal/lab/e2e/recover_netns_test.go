@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // isLost waits until a node says that there is no quorum and what to do.

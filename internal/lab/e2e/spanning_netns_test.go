@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/internal/pki"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
+	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
 // TestNodeWaitsForItsSwitchPortToForward: the clients' switch has a spanning tree, and Raft is

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/identity"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
+	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
 // yearVerbs are the steps of a year by name. Each says what it did, or "" if it cannot be done

@@ -30,7 +30,7 @@ const (
 )
 
 // commented are the folders that have the types, from the root of the module.
-var commented = []string{"internal/api", "internal/check", "internal/config", "internal/doctor", "internal/announce/message", "cluster/identity", "cluster/state"}
+var commented = []string{"internal/api", "internal/check", "internal/config", "internal/doctor", "internal/announce/message", "internal/transport/identity", "cluster/state"}
 
 type object = map[string]any
 

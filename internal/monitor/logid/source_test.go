@@ -35,10 +35,10 @@ var spelledOut = map[string][]string{
 		"info addresses added", "info addresses removed", "info address removed after failures",
 		"info address that could not be removed is gone or wanted again",
 	},
-	"vip/route *":          {"info added", "info removed"},
-	"vrrpcompat/vrrpnet *": nil, // writes what Router.say has queued
-	"cluster/raftlog *":    nil, // Raft's own log, all at level debug
-	"cluster/group *":      nil, // raftRepair passes that log on
+	"vip/route *":                {"info added", "info removed"},
+	"vrrpcompat/vrrpnet *":       nil, // writes what Router.say has queued
+	"cluster/internal/raftlog *": nil, // Raft's own log, all at level debug
+	"cluster/group *":            nil, // raftRepair passes that log on
 }
 
 // A usage is how the source logs one text.

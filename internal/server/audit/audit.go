@@ -14,10 +14,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/raftvip/raftvip/cluster/port"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/transport/port"
 )
 
 // maxKept bounds what is kept of a request and of a refusal, in bytes.

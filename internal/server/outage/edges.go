@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/node/health"
+	"github.com/raftvip/raftvip/internal/health"
 )
 
 // This file takes an outage's beginning and end from the owner's own times. A poll finds both late.

@@ -130,7 +130,7 @@ func TestPurePackagesUseOnlyTheStandardLibrary(t *testing.T) {
 		reason string
 	}{
 		{"cluster/lease", true, "the arithmetic that makes ownership exclusive is pure, so that it can be read, modelled and tested without a cluster"},
-		{"cluster/identity", true, "the rules for duplicate identities must not depend on a transport"},
+		{"internal/transport/identity", true, "the rules for duplicate identities must not depend on a transport"},
 		{"internal/policy", true, "the policy is a pure function of the health reports, and must not grant ownership"},
 		{"internal/config/syntax", true, "the language is read without knowing what it is for, so that tools and fuzzers can use it alone"},
 		{"vrrpcompat", false, "packets and elections are pure; the sockets are in vrrpcompat/vrrpnet"},
@@ -232,14 +232,14 @@ var leaseReaders = []string{
 func TestClusterPackagesImportOnlyLowerLayers(t *testing.T) {
 	rules := []struct{ path, not, reason string }{
 		{"cluster/state", "cluster/store", "the replicated state must not depend on one node's disk or network"},
-		{"cluster/state", "cluster/port", "the replicated state must not depend on one node's disk or network"},
+		{"cluster/state", "internal/transport/port", "the replicated state must not depend on one node's disk or network"},
 		{"cluster/state", "cluster/group", "the replicated state must not grant a lease"},
-		{"cluster/beat", "cluster/state", "the transport of heartbeats must not depend on the lease rules or the state"},
-		{"cluster/beat", "cluster/group", "the transport of heartbeats must not depend on the lease rules or the state"},
-		{"cluster/store", "cluster/port", "stored data must be readable without the network"},
+		{"internal/transport/beat", "cluster/state", "the transport of heartbeats must not depend on the lease rules or the state"},
+		{"internal/transport/beat", "cluster/group", "the transport of heartbeats must not depend on the lease rules or the state"},
+		{"cluster/store", "internal/transport/port", "stored data must be readable without the network"},
 		{"cluster/store", "cluster/group", "stored data must be readable without Raft"},
-		{"cluster/port", "cluster/store", "the transport must not depend on the content of its messages"},
-		{"cluster/port", "cluster/group", "the transport must not depend on the content of its messages"},
+		{"internal/transport/port", "cluster/store", "the transport must not depend on the content of its messages"},
+		{"internal/transport/port", "cluster/group", "the transport must not depend on the content of its messages"},
 	}
 	for _, p := range list(t) {
 		all := append(slices.Clone(p.deps), p.tests...)
@@ -264,7 +264,7 @@ func TestOnlyOwnerImportsBothLeaseAndAddresses(t *testing.T) {
 		}
 		both := append(slices.Clone(p.deps), p.tests...)
 		lease := slices.DeleteFunc(using(both, "cluster"), func(path string) bool {
-			return path == module+"cluster/state" || path == module+"cluster/identity"
+			return path == module+"cluster/state" || path == module+"internal/transport/identity"
 		})
 		if len(using(both, "vip")) > 0 && len(lease) > 0 {
 			t.Errorf("%s uses both vip and %s: %s", p.path, strings.Join(lease, ", "), reason)
@@ -279,7 +279,7 @@ func TestSafetyCoreImportsNoHealthChecks(t *testing.T) {
 	all := list(t)
 	for advice, reason := range map[string]string{
 		"internal/check":              "a check that hangs or lies can move the group, and nothing else",
-		"internal/node/health":        "a health report must not grant ownership",
+		"internal/health":             "a health report must not grant ownership",
 		"internal/policy":             "the policy prefers an owner, but only the lease permits one",
 		"internal/placement":          "the choice of an interface must not grant ownership",
 		"internal/vrrp":               "a virtual router can keep an address down, and says so when it is asked",
@@ -312,7 +312,7 @@ func TestInternalPackagesHaveOnlyListedImporters(t *testing.T) {
 		"internal/owner":       {[]string{"internal/node/snapshot", "internal/daemon/reporting", "internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness"}, "grouprunner builds the owner; the other listed packages only read it or request a move"},
 		"internal/owner/gates": {[]string{"internal/vrrp", "internal/daemon/grouprunner"}, "a group's gates can extend its deadline in the kernel"},
 		"internal/pair":        {[]string{"cluster", "cluster/group", "internal/pair/lan", "internal/pair/cloud", "internal/daemon/tiebreak", "internal/lab/compat"}, "pair.Vote can grant the third vote, and a lease from the LAN"},
-		"internal/node/health": {[]string{"internal/server", "internal/server/outage", "internal/daemon/grouprunner", "internal/daemon", "internal/witness", "internal/node/knock"},
+		"internal/health": {[]string{"internal/server", "internal/server/outage", "internal/daemon/grouprunner", "internal/daemon", "internal/witness", "internal/network/knock"},
 			"health reports must reach the owner only through the policy"},
 		"internal/dataplane/loopback": {[]string{"internal/daemon/grouprunner", "internal/cli"}, "its addresses answer without a lease"},
 		"internal/placement":          {[]string{"internal/dataplane", "internal/dataplane/loopback", "internal/node/configfile", "internal/vrrp", "internal/daemon/grouprunner", "internal/daemon/member", "internal/daemon/reporting", "internal/server", "internal/daemon", "internal/daemon/twocards", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},

@@ -9,7 +9,7 @@ import (
 // TestProductHasNoTestCode: only tests and the lab import test helpers, and only the lab imports
 // the lab.
 func TestProductHasNoTestCode(t *testing.T) {
-	helpers := []string{"internal/lab", "internal/testutil", "cmd/raftvip-cloud/internal/cloud/cloudtest", "vip/viptest", "vip/guard/guardtest"}
+	helpers := []string{"internal/lab", "internal/testutil", "cmd/raftvip-cloud/internal/cloud/cloudtest", "vip/viptest", "internal/testutil/guardtest"}
 	for _, p := range list(t) {
 		if bad := using(p.uses, "internal/testutil"); len(bad) > 0 && !among(p.path, helpers) {
 			t.Errorf("%s imports %s outside its tests", p.path, strings.Join(bad, ", "))
@@ -25,7 +25,7 @@ func TestProductHasNoTestCode(t *testing.T) {
 func TestPublicPackagesImportNoDaemonCode(t *testing.T) {
 	low := []string{
 		"cluster", "vip", "vrrpcompat",
-		"internal/pki", "internal/machine", "internal/iproute", "internal/vipaddr", "internal/policy", "internal/pair", "internal/announce/message",
+		"internal/transport/pki", "internal/machine", "internal/iproute", "internal/vipaddr", "internal/policy", "internal/pair", "internal/announce/message",
 		"internal/display", "internal/wait", "internal/sys",
 	}
 	for _, p := range list(t) {

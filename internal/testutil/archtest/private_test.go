@@ -49,7 +49,7 @@ func TestPrivateUsesAreFound(t *testing.T) {
 }
 
 // mayUseUnsafe are the packages that pass their own memory to the kernel, or compare their own slices.
-var mayUseUnsafe = []string{"cluster/port", "internal/api", "internal/owner", "internal/placement", "internal/sys", "internal/wait", "vip/guard"}
+var mayUseUnsafe = []string{"internal/transport/port", "internal/api", "internal/owner", "internal/placement", "internal/sys", "internal/wait", "vip/guard"}
 
 // privateUses returns the means by which a file of a package could get past a library's API.
 func privateUses(t *testing.T, path, source string) (uses []string) {
@@ -64,8 +64,8 @@ func privateUses(t *testing.T, path, source string) (uses []string) {
 		switch imported := strings.Trim(spec.Path.Value, `"`); {
 		case imported == "unsafe" && !slices.ContainsFunc(mayUseUnsafe, func(root string) bool { return within(path, root) }):
 			uses = append(uses, "imports unsafe")
-		case imported == "github.com/hashicorp/go-hclog" && path != "cluster/raftlog":
-			uses = append(uses, "could act on Raft's log messages, which only cluster/raftlog may see")
+		case imported == "github.com/hashicorp/go-hclog" && path != "cluster/internal/raftlog":
+			uses = append(uses, "could act on Raft's log messages, which only cluster/internal/raftlog may see")
 		}
 	}
 	reflection := []string{"FieldByName", "FieldByNameFunc", "NewAt", "UnsafeAddr", "UnsafePointer"}

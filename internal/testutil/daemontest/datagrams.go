@@ -56,7 +56,7 @@ type datagramSocket struct {
 	shut  bool
 }
 
-// DatagramSocket is what cluster/port asks of a simulated connection.
+// DatagramSocket is what internal/transport/port asks of a simulated connection.
 func (c *conn) DatagramSocket() net.Conn {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	tracker "github.com/raftvip/raftvip/internal/node/service"
+	tracker "github.com/raftvip/raftvip/internal/service"
 	"github.com/raftvip/raftvip/internal/sys/tcpport"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
-	tracker "github.com/raftvip/raftvip/internal/node/service"
 	"github.com/raftvip/raftvip/internal/node/settings"
+	tracker "github.com/raftvip/raftvip/internal/service"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/beat"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/lab/overlay"
 	"github.com/raftvip/raftvip/internal/lab/trial"
+	"github.com/raftvip/raftvip/internal/transport/beat"
 )
 
 // An axis is one thing that grows, from three nodes with one address.
@@ -100,7 +100,7 @@ func (b *bench) withoutLimit(ctx context.Context, groups int) (string, error) {
 	setting, err := overlay.Write(b.dir,
 		raise("cluster/state/groups.go", "MaxGroups", state.MaxGroups, groups),
 		raise("internal/config/sync.go", "maxGroups", state.MaxGroups, groups),
-		raise("cluster/beat/codec.go", "MaxGroups", beat.MaxGroups, 2*groups))
+		raise("internal/transport/beat/codec.go", "MaxGroups", beat.MaxGroups, 2*groups))
 	if err != nil {
 		return "", err
 	}

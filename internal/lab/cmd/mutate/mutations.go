@@ -141,7 +141,7 @@ var mutations = []mutation{
 	},
 	{
 		"hostile-log", "a refusal is logged once a minute",
-		"cluster/port/port.go", "refusalQuiet = time.Minute", "refusalQuiet = 0",
+		"internal/transport/port/port.go", "refusalQuiet = time.Minute", "refusalQuiet = 0",
 		e2e + "^TestClusterServesUnderHostileTraffic$/^noise", `\d{3,} lines were logged`,
 	},
 	{
@@ -229,8 +229,8 @@ var mutations = []mutation{
 	},
 	{
 		"datagram", "a datagram is accepted only once",
-		"cluster/port/internal/datagram/datagram.go", "counter <= d.counter", "counter < d.counter",
-		unit + "./cluster/port/internal/datagram -run ^TestOnlyNewAuthenticDatagramsArrive$", `replayed: received .*`,
+		"internal/transport/port/internal/datagram/datagram.go", "counter <= d.counter", "counter < d.counter",
+		unit + "./internal/transport/port/internal/datagram -run ^TestOnlyNewAuthenticDatagramsArrive$", `replayed: received .*`,
 	},
 	{
 		"draining", "the kernel is given the deadline of draining",
