@@ -32,10 +32,10 @@ func (n *Node) Readdress(address string) {
 // that they are replaced before a heartbeat is missed.
 func (n *Node) LeftAddresses(has func(netip.Addr) bool) { n.port.LeftAddresses(has) }
 
-// SeekAt records HOST:PORT addresses at which to look for members whose known addresses no longer
+// SetPeerAddresses records HOST:PORT addresses at which to look for members whose known addresses no longer
 // work. The list survives restarts.
-func (n *Node) SeekAt(addresses []string) error {
-	if err := n.opts.DataDir.WriteSeeds(addresses); err != nil {
+func (n *Node) SetPeerAddresses(addresses []string) error {
+	if err := n.opts.DataDir.WritePeerAddresses(addresses); err != nil {
 		return err
 	}
 	n.seeds.Store(&addresses)
@@ -58,7 +58,7 @@ func (n *Node) Reached() []string {
 
 // Detour returns the HOST:PORT at which this node reaches a member, if that is not the advertised one. Otherwise it returns "".
 func (n *Node) Detour(nodeID string) string {
-	if at := n.port.Book.Proven()[nodeID]; at != n.Known().Nodes[nodeID].Address {
+	if at := n.port.Book.Proven()[nodeID]; at != n.LastKnownState().Nodes[nodeID].Address {
 		return at
 	}
 	return ""
@@ -103,8 +103,8 @@ func (n *Node) expect(address string) string {
 	return there
 }
 
-// greeting returns this node's Greeting.
-func (n *Node) greeting() Greeting { return Greeting{Address: n.Advertise()} }
+// greeting returns this node's greeting.
+func (n *Node) greeting() greeting { return greeting{Address: n.Advertise()} }
 
 // helloNode probes a member, at whichever address it now has.
 func (n *Node) helloNode(ctx context.Context, node state.NodeRecord) (Hello, error) {

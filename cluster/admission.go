@@ -44,7 +44,7 @@ func (n *Node) handleJoin(ctx context.Context, req JoinRequest) (any, error) {
 			return nil, err
 		}
 		// The caller is authenticated and the rest is slow, so lift the limits for unknown peers.
-		port.LeaveDoor(ctx)
+		port.ReleaseSlot(ctx)
 	}
 	if offset := time.Until(req.Clock); offset.Abs() > maxClockOffset {
 		return nil, state.Refuse(state.CodeClock, "set both clocks by NTP, then join again",
@@ -55,7 +55,7 @@ func (n *Node) handleJoin(ctx context.Context, req JoinRequest) (any, error) {
 		return nil, err
 	}
 	defer done()
-	if !n.group.Standing().Leading {
+	if !n.group.Status().Leading {
 		return n.forwardJoin(ctx, req)
 	}
 	if err := n.commitKeptToken(ctx, req.TokenID); err != nil {
@@ -146,7 +146,7 @@ func (n *Node) checkToken(ctx context.Context, req JoinRequest) error {
 		switch {
 		case ok && proofMatches(req.Proof, t.Hash):
 			return nil
-		case ok || req.TokenID == "" || n.group.Standing().Leading && n.State().Founded():
+		case ok || req.TokenID == "" || n.group.Status().Leading && n.State().Founded():
 			return wrongToken()
 		case n.LeaderAddress() == "":
 			return noLeaderToJoin()
@@ -204,7 +204,7 @@ func (n *Node) lost(ctx context.Context, old state.NodeRecord) error {
 				heard = r.Age
 			}
 		}
-		if ago, ok := n.group.Contact(old.ID); ok {
+		if ago, ok := n.group.LastAck(old.ID); ok {
 			heard = min(heard, ago)
 		}
 		led := n.ledFor()

@@ -12,8 +12,8 @@ const (
 	AutoHeartbeatMin = 300 * time.Millisecond
 	AutoHeartbeatMax = AutoHeartbeatMin << autoSteps
 	autoSteps        = 3
-	// PauseMemory is how long a pause counts. It spans a weekly backup.
-	PauseMemory = 8 * 24 * time.Hour
+	// pauseMemory is how long a pause counts. It spans a weekly backup.
+	pauseMemory = 8 * 24 * time.Hour
 )
 
 // A Pause is a time in which a member's heartbeats or replies were overdue, because its process or
@@ -25,7 +25,7 @@ type Pause struct {
 	End time.Time `json:"end"`
 }
 
-func (p Pause) countsAt(now time.Time) bool { return p.Length > 0 && now.Sub(p.End) < PauseMemory }
+func (p Pause) countsAt(now time.Time) bool { return p.Length > 0 && now.Sub(p.End) < pauseMemory }
 
 // An AutoHeartbeat is one node's part in "heartbeat_timeout auto". The timeout in force is at least
 // the highest Floor of all members.
@@ -66,7 +66,7 @@ func (a AutoHeartbeat) paused(p Pause, elsewhere [][autoSteps]Pause) AutoHeartbe
 			repeated = repeated || recent[i].countsAt(p.End) && recent[i].End.Before(p.End.Add(-p.Length))
 		}
 		if a.Recent[i] = p; repeated && step >= a.Floor {
-			a.Floor, a.Cause, a.Falls = step, p, p.End.Add(PauseMemory)
+			a.Floor, a.Cause, a.Falls = step, p, p.End.Add(pauseMemory)
 		}
 	}
 	return a
@@ -75,11 +75,11 @@ func (a AutoHeartbeat) paused(p Pause, elsewhere [][autoSteps]Pause) AutoHeartbe
 // at returns the state at a later time. limit is the lowest Limit of all members. The floor falls
 // only if all of them respond, because a change of the timeout cannot end while one is down.
 func (a AutoHeartbeat) at(now time.Time, limit time.Duration, allRespond bool) AutoHeartbeat {
-	if a.Falls.Sub(now) > PauseMemory { // the clock was set back
-		a.Falls = now.Add(PauseMemory)
+	if a.Falls.Sub(now) > pauseMemory { // the clock was set back
+		a.Falls = now.Add(pauseMemory)
 	}
 	if a.Floor > 0 && now.After(a.Falls) && allRespond {
-		a.Floor, a.Falls = a.Floor/2, now.Add(PauseMemory)
+		a.Floor, a.Falls = a.Floor/2, now.Add(pauseMemory)
 	}
 	for a.Floor > max(limit, AutoHeartbeatMin) {
 		a.Floor /= 2

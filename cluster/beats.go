@@ -73,10 +73,10 @@ func (n *Node) HeartbeatDatagrams(nodeID string) (sent, answered uint64) {
 }
 
 // ledWithoutOwning returns the groups that this node leads, and that no node is known to serve.
-func (n *Node) ledWithoutOwning() (groups []beat.Led) {
+func (n *Node) ledWithoutOwning() (groups []beat.GroupTerm) {
 	for _, g := range n.all() {
-		if s := g.Standing(); s.Leading && !n.peerStandsIn(g.Name()) && (n.opts.Owns == nil || !n.opts.Owns(g.Name())) {
-			groups = append(groups, beat.Led{Group: g.Name(), Term: s.Term})
+		if s := g.Status(); s.Leading && !n.peerStandsIn(g.Name()) && (n.opts.Owns == nil || !n.opts.Owns(g.Name())) {
+			groups = append(groups, beat.GroupTerm{Group: g.Name(), Term: s.Term})
 		}
 	}
 	return groups
@@ -84,14 +84,14 @@ func (n *Node) ledWithoutOwning() (groups []beat.Led) {
 
 // isLeaderless reports whether this node knows no leader of a group.
 func (n *Node) isLeaderless(name string) bool {
-	return slices.ContainsFunc(n.all(), func(g *group.Group) bool { return g.Name() == name && g.Standing().LeaderID == "" })
+	return slices.ContainsFunc(n.all(), func(g *group.Group) bool { return g.Name() == name && g.Status().LeaderID == "" })
 }
 
 // keepBeats keeps a connection for beats open to every member.
 func (n *Node) keepBeats(ctx context.Context) {
 	ticks := wait.NewTicker(membershipInterval)
 	defer ticks.Stop()
-	var unserved, withheld []beat.Led
+	var unserved, withheld []beat.GroupTerm
 	for {
 		members := n.State().Nodes
 		for id, node := range members {
@@ -104,8 +104,8 @@ func (n *Node) keepBeats(ctx context.Context) {
 		before := unserved
 		unserved = n.ledWithoutOwning()
 		// A leader that was deposed in this way would otherwise win the next election by datagrams.
-		kept := slices.DeleteFunc(slices.Clone(withheld), func(l beat.Led) bool { return !n.isLeaderless(l.Group) })
-		withheld = append(kept, slices.DeleteFunc(before, func(l beat.Led) bool { return !slices.Contains(unserved, l) })...)
+		kept := slices.DeleteFunc(slices.Clone(withheld), func(l beat.GroupTerm) bool { return !n.isLeaderless(l.Group) })
+		withheld = append(kept, slices.DeleteFunc(before, func(l beat.GroupTerm) bool { return !slices.Contains(unserved, l) })...)
 		n.beats.RequireStreamsFor(withheld)
 		select {
 		case <-ticks.C:
@@ -121,7 +121,7 @@ func (n *Node) answerBeats(ctx context.Context) {
 	defer stop()
 	var conns sync.WaitGroup
 	defer conns.Wait()
-	newest := port.Newest{Max: maxBeatConns}
+	newest := port.ConnLimit{Max: maxBeatConns}
 	for {
 		accepted, err := n.port.Beats.Accept()
 		if err != nil {
@@ -145,8 +145,8 @@ func (n *Node) answerBeats(ctx context.Context) {
 }
 
 func (n *Node) answerBeatsOf(conn *port.Conn) error {
-	from := group.Speaker{ID: conn.Peer}
-	if run, ok := identity.ParseRun(conn.Run); ok {
+	from := group.Sender{ID: conn.Peer}
+	if run, ok := identity.ParseIncarnation(conn.Run); ok {
 		from.Boot = run.Boot
 	}
 	conn.SetReadDeadline(time.Now().Add(beatHello))
@@ -160,10 +160,10 @@ func (n *Node) answerBeatsOf(conn *port.Conn) error {
 		return fmt.Errorf("%w: %.80q is not an address", beat.ErrFormat, address)
 	}
 	conn.SetReadDeadline(time.Time{})
-	if n.holders.Barred(from.ID, from.Boot) == nil {
+	if n.holders.FencedOut(from.ID, from.Boot) == nil {
 		n.said(from.ID, address)
 	}
-	return beat.ServeCalls(n.withDatagrams(c, conn), func(l beat.Led) beat.Result {
+	return beat.ServeCalls(n.withDatagrams(c, conn), func(l beat.GroupTerm) beat.Result {
 		g := n.Group(l.Group)
 		if g == nil {
 			return beat.Result{Verdict: beat.Failed, Why: "the group does not run on this node"}
@@ -171,10 +171,10 @@ func (n *Node) answerBeatsOf(conn *port.Conn) error {
 		if g == n.group {
 			defer n.heardFrom(from.ID)
 		}
-		return g.Beaten(from, address, l.Term)
+		return g.HandleHeartbeat(from, address, l.Term)
 	}, func(id string, request []byte) []byte {
 		if g := n.Group(id); g != nil {
-			return g.Called(from, request)
+			return g.HandleCall(from, request)
 		}
 		return nil
 	})

@@ -29,13 +29,13 @@ func (n *Node) handleCallBack(ctx context.Context, req JoinRequest) (any, error)
 	if t, _ := n.tokenOf(req.TokenID); time.Now().After(t.Expires) {
 		return nil, state.Refuse(state.CodeExpiredToken, wrongToken().Hint, "the token has expired")
 	}
-	port.LeaveDoor(ctx)
+	port.ReleaseSlot(ctx)
 	ctx, cancel := context.WithTimeout(ctx, callBackWithin)
 	defer cancel()
 	conn, err := n.port.DialTCP(ctx, "tcp", req.Address)
 	if err != nil {
 		return nil, state.Refuse(CodeUnreachable, "", "%s cannot connect to %s at %s: %s", n.opts.Identity.Name, req.Name, req.Address, reason(err))
 	}
-	s := n.Known()
+	s := n.LastKnownState()
 	return JoinAnswer{Nodes: s.SortedNodes(), Cloud: s.Settings.Cloud, Instances: s.Instances}, conn.Close()
 }

@@ -11,20 +11,20 @@ import (
 // process may continue it, and only if it finds the leases still running after that exit.
 type Predecessor struct {
 	// Run is the predecessor's Node.Run.
-	Run identity.Run
+	Run identity.Incarnation
 	// Leases are the results of group.Group.Carry, by group ID.
 	Leases map[string]group.Carried
 }
 
 // Incarnation returns the incarnation of this process, for Predecessor.Run.
-func (n *Node) Incarnation() identity.Run { return n.holders.Run }
+func (n *Node) Incarnation() identity.Incarnation { return n.holders.Run }
 
 // ReportNow sends this node's report without waiting for its interval, as after a change of Options.WantedHeartbeat.
 func (n *Node) ReportNow() { n.wake() }
 
 // predecessor hands out Options.Predecessor while the node is opened.
 type predecessor struct {
-	run    identity.Run
+	run    identity.Incarnation
 	leases map[string]group.Carried
 }
 
@@ -47,9 +47,9 @@ func (p *predecessor) take(id string) *group.Carried {
 
 // continuedBy returns the incarnation of a process that would have run as fresh. It is the predecessor's,
 // unless the data directory was replaced in between.
-func (p *predecessor) continuedBy(fresh identity.Run) identity.Run {
+func (p *predecessor) continuedBy(fresh identity.Incarnation) identity.Incarnation {
 	isAsRecent := fresh.Start.Term >= p.run.Start.Term && fresh.Start.Index >= p.run.Start.Index
-	if p.run.Boot == "" || p.run.Claim != fresh.Claim || !isAsRecent {
+	if p.run.Boot == "" || p.run.Generation != fresh.Generation || !isAsRecent {
 		return fresh
 	}
 	return p.run

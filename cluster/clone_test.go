@@ -62,13 +62,13 @@ func TestClonedNodeIsDetectedByAllMembers(t *testing.T) {
 			}
 			everyone := append(all[:], clone)
 			for _, m := range everyone {
-				testutil.Eventually(t, m.Self().Name+" knows of two holders", func() bool { return kindOf(m, id) == identity.FindingTwo })
+				testutil.Eventually(t, m.Self().Name+" knows of two holders", func() bool { return kindOf(m, id) == identity.FindingCloned })
 			}
 			for _, m := range []*member{original, clone} {
 				testutil.Eventually(t, "a holder is barred and has no lease", func() bool {
-					s := m.Group(state.DefaultGroup).Standing()
-					bound := m.group.Bound("anyone") > 0 // its lock comes before the sink's
-					return m.Barred() != nil && !s.Leading && m.sink.until.Load() == 0 && bound
+					s := m.Group(state.DefaultGroup).Status()
+					bound := m.group.PromiseRemaining("anyone") > 0 // its lock comes before the sink's
+					return m.FencedOut() != nil && !s.Leading && m.sink.until.Load() == 0 && bound
 				})
 			}
 			var others []*member
@@ -117,16 +117,16 @@ func TestClonedNodeIsDetectedByAllMembers(t *testing.T) {
 				t.Fatal(err)
 			}
 			testutil.Eventually(t, "the one that stays takes part", func() bool {
-				return back.LeaderAddress() != "" && back.Barred() == nil && kindOf(others[0], id) == "" &&
-					back.State().Nodes[id].Drained && back.State().Nodes[id].Claim == 1
+				return back.LeaderAddress() != "" && back.FencedOut() == nil && kindOf(others[0], id) == "" &&
+					back.State().Nodes[id].Drained && back.State().Nodes[id].Generation == 1
 			})
 			// And the copy, started once more, is known for what it is.
 			again, err := openMember(t, dir, freeAddress(t))
 			if err != nil {
 				t.Fatal(err)
 			}
-			testutil.Eventually(t, "the copy is refused", func() bool { f := again.Barred(); return f != nil && f.Kind == identity.FindingMoved })
-			if f := back.Barred(); f != nil {
+			testutil.Eventually(t, "the copy is refused", func() bool { f := again.FencedOut(); return f != nil && f.Kind == identity.FindingMoved })
+			if f := back.FencedOut(); f != nil {
 				t.Errorf("the one that stays: %+v", f)
 			}
 		})
@@ -152,9 +152,9 @@ func TestUnresponsiveMemberDoesNotDelayFencing(t *testing.T) {
 		m, _ := startFirst(t, &token)
 		testutil.Eventually(t, "founded", func() bool { return m.State().Founded() })
 		m.stop() // its own loop
-		barred := func() bool { return m.group.Barred() != "" }
+		barred := func() bool { return m.group.FencedOut() != "" }
 		m.meanwhile(make(map[identity.Finding]bool), func() {
-			m.holders.Met(m.Self().NodeID, identity.Run{Boot: identity.NewBoot()}, boottime.Now(), "")
+			m.holders.Met(m.Self().NodeID, identity.Incarnation{Boot: identity.NewBoot()}, boottime.Now(), "")
 			for end := time.Now().Add(20 * time.Second); !barred() && time.Now().Before(end); {
 				time.Sleep(time.Millisecond)
 			}
@@ -203,9 +203,9 @@ func TestOlderDataDirIsNotTrusted(t *testing.T) {
 		change(true)
 		testutil.Eventually(t, "the leader knows what it has acknowledged", func() bool {
 			l := leading(all[:]...)
-			return l != nil && l.holders.Pasts()[id].Acknowledged.Index >= back.State().Version
+			return l != nil && l.holders.Progress()[id].Acknowledged.Index >= back.State().Version
 		})
-		if f := back.Barred(); f != nil {
+		if f := back.FencedOut(); f != nil {
 			t.Fatalf("a plain restart: %+v", f)
 		}
 		back.stop()
@@ -216,10 +216,10 @@ func TestOlderDataDirIsNotTrusted(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range []*member{lost, leader} {
-			testutil.Eventually(t, m.Self().Name+" knows that the node went back", func() bool { return kindOf(m, id) == identity.FindingBack })
+			testutil.Eventually(t, m.Self().Name+" knows that the node went back", func() bool { return kindOf(m, id) == identity.FindingRolledBack })
 		}
-		testutil.Eventually(t, "it neither votes nor owns", func() bool { return lost.Barred() != nil && lost.group.Bound("anyone") > 0 })
-		testutil.Eventually(t, "it is written down", func() bool { _, err := os.Stat(filepath.Join(old, store.VoidFile)); return err == nil })
+		testutil.Eventually(t, "it neither votes nor owns", func() bool { return lost.FencedOut() != nil && lost.group.PromiseRemaining("anyone") > 0 })
+		testutil.Eventually(t, "it is written down", func() bool { _, err := os.Stat(filepath.Join(old, store.RolledBackFile)); return err == nil })
 		lost.stop()
 		if _, err := openMember(t, old, back.Advertise()); !errors.Is(err, store.ErrRolledBack) {
 			t.Errorf("started once more: %v", err)
@@ -248,7 +248,7 @@ func TestDataDirIsBoundToItsMachine(t *testing.T) {
 		{"an interface more", machine.Facts{MachineID: "m1", Hardware: []string{"a", "c"}}, 0, true},
 		{"the first interface is gone", machine.Facts{MachineID: "m1", Hardware: []string{"c"}}, 0, true},
 	} {
-		claim, err := d.Claim("n1", step.at)
+		claim, err := d.CheckMachine("n1", step.at)
 		if (err == nil) != step.ok || claim != step.claim {
 			t.Errorf("%s: claim %d, %v", step.name, claim, err)
 		}
@@ -267,7 +267,7 @@ func TestDataDirIsBoundToItsMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	if _, err := other.Claim("n1", machine.Facts{MachineID: "m1", Hardware: []string{"b"}}); !errors.As(err, new(*store.OtherMachineError)) {
+	if _, err := other.CheckMachine("n1", machine.Facts{MachineID: "m1", Hardware: []string{"b"}}); !errors.As(err, new(*store.OtherMachineError)) {
 		t.Errorf("a copy in another container: %v", err)
 	}
 }

@@ -28,7 +28,7 @@ func commonLevel(s *state.State, self string, reports map[string]SeenReport) (le
 
 // Understood returns a refusal with state.CodeOlderMember unless all members are known to support a
 // feature level.
-func (n *Node) Understood(level int) error { return n.understood(n.Known(), level) }
+func (n *Node) Understood(level int) error { return n.understood(n.LastKnownState(), level) }
 
 func (n *Node) understood(s *state.State, level int) error {
 	reports := make(map[string]SeenReport)

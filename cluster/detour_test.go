@@ -25,7 +25,7 @@ func TestConnectionsReturnToTheAdvertisedAddress(t *testing.T) {
 
 		listener, _ := memoryNet.listeners.LoadAndDelete(advertised)
 		memoryNet.listeners.Store(substitute, listener)
-		testutil.Must(t, lb1.SeekAt([]string{substitute}))
+		testutil.Must(t, lb1.SetPeerAddresses([]string{substitute}))
 		lb1.port.CutOff(lb2.Self().NodeID)
 		testutil.Eventually(t, "the substitute is in use", func() bool { return uses(substitute) })
 		testutil.Eventually(t, "lb1 leads", func() bool {

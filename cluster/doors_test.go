@@ -77,7 +77,7 @@ func TestStalledHandshakesKeepNoMemberOut(t *testing.T) {
 			}
 			testutil.Eventually(t, "the restarted voter follows and has reported", func() bool {
 				leader := leading(append(all[:2:2], m)...)
-				return leader != nil && m.Group(state.DefaultGroup).Standing().LeaderID != "" && slices.ContainsFunc(leader.Reports(), func(r SeenReport) bool {
+				return leader != nil && m.Group(state.DefaultGroup).Status().LeaderID != "" && slices.ContainsFunc(leader.Reports(), func(r SeenReport) bool {
 					return r.NodeID == m.Self().NodeID && r.Age < time.Since(began)
 				})
 			})

@@ -40,14 +40,14 @@ type epochs struct {
 	writing sync.Mutex // serializes the writing of successor
 	mu      sync.Mutex
 	// own is the epoch in which this node is a member. successor is a later one, or nil.
-	own       identity.Epoch
+	own       identity.Recovery
 	successor *store.Successor
 	// admitted is set once the node is a member. A node that finds its cluster through the
 	// configured peers has no epoch before that.
 	admitted bool
 	written  bool // successor is on disk
 	// founding is the epoch that this node is about to start.
-	founding identity.Epoch
+	founding identity.Recovery
 	// told are the nodes that know the newest epoch. returned are those among them that a recovery
 	// had declared lost.
 	told, returned map[string]bool // by node ID
@@ -73,7 +73,7 @@ func (n *Node) openEpochs(creds *pki.Credentials) error {
 	return nil
 }
 
-func (e *epochs) newestLocked() identity.Epoch {
+func (e *epochs) newestLocked() identity.Recovery {
 	if e.successor != nil {
 		return e.successor.Epoch
 	}
@@ -82,7 +82,7 @@ func (e *epochs) newestLocked() identity.Epoch {
 
 // Epoch returns the recovery generation in which this node is a member, and a newer one that it has
 // heard of, or nil.
-func (n *Node) Epoch() (own identity.Epoch, successor *store.Successor) {
+func (n *Node) Epoch() (own identity.Recovery, successor *store.Successor) {
 	n.epochs.mu.Lock()
 	defer n.epochs.mu.Unlock()
 	return n.epochs.own, n.epochs.successor
@@ -91,7 +91,7 @@ func (n *Node) Epoch() (own identity.Epoch, successor *store.Successor) {
 // heardEpoch handles the epoch in a peer's certificate. If it is later than this node's, this node
 // is fenced out before the handshake completes.
 func (n *Node) heardEpoch(nodeID, text string) {
-	heard, ok := identity.ParseEpoch(text)
+	heard, ok := identity.ParseRecovery(text)
 	if !ok {
 		return
 	}
@@ -132,7 +132,7 @@ func (n *Node) succeeded(s store.Successor) bool {
 func (n *Node) barOutdated() {
 	if f := n.outdated(); f != nil {
 		for _, g := range n.all() {
-			g.Bar(f.Text)
+			g.FenceOut(f.Text)
 		}
 	}
 }
@@ -143,7 +143,7 @@ func (n *Node) outdated() *identity.Finding {
 	if s == nil {
 		return nil
 	}
-	f := &identity.Finding{Node: n.opts.Identity.NodeID, Kind: identity.FindingSucceeded}
+	f := &identity.Finding{Node: n.opts.Identity.NodeID, Kind: identity.FindingSuperseded}
 	if s.Invited != nil {
 		f.Text = fmt.Sprintf("the cluster is being recovered by the node at %s; this node rejoins as soon as that node responds", s.Invited.Founder)
 		f.Hint = `see "raftvip status" there; if that node is also permanently lost, run "raftvip recover" on this node`
@@ -220,7 +220,7 @@ func (n *Node) askFirst(ctx context.Context) {
 	calls.Wait()
 	n.epochs.asked.Store(true)
 	for _, g := range n.all() {
-		g.Unhold()
+		g.EndStartupHold()
 	}
 }
 
@@ -263,7 +263,7 @@ func (n *Node) seek(ctx context.Context, calls *sync.WaitGroup) {
 		return // the new epoch has not started yet
 	}
 	outdated := successor != nil
-	s := n.Known()
+	s := n.LastKnownState()
 	ask := make(map[string]string) // ID by address
 	for _, l := range s.Lost {
 		ask[l.Address] = l.ID
@@ -292,11 +292,11 @@ func (n *Node) seek(ctx context.Context, calls *sync.WaitGroup) {
 	}
 }
 
-// Returned returns the nodes that a recovery declared lost and that have replied since.
-func (n *Node) Returned() []state.LostNode {
+// ReturnedNodes returns the nodes that a recovery declared lost and that have replied since.
+func (n *Node) ReturnedNodes() []state.LostNode {
 	n.epochs.mu.Lock()
 	defer n.epochs.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(n.Known().Lost), func(l state.LostNode) bool { return !n.epochs.returned[l.ID] })
+	return slices.DeleteFunc(slices.Clone(n.LastKnownState().Lost), func(l state.LostNode) bool { return !n.epochs.returned[l.ID] })
 }
 
 // keepSuccessor records on disk that this node's epoch is over, and joins the next one if it may.
@@ -381,7 +381,7 @@ func (n *Node) follow(ctx context.Context, s store.Successor) (what string, err 
 }
 
 // enter records the epoch to which this node was admitted.
-func (n *Node) enter(e identity.Epoch) error {
+func (n *Node) enter(e identity.Recovery) error {
 	if err := n.opts.DataDir.SetEpoch(e); err != nil {
 		return err
 	}

@@ -173,20 +173,20 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 		Sink: n.sink(r.ID), Lateness: n.opts.Lateness, Inner: network, Logs: logs, Stable: disk.Votes, Snapshots: disk.Snapshots,
 		Peers: memberCalls{n.client, n.releases}, Changed: group.NewBroadcastTo(n.groupChanged), RaftLog: n.opts.RaftLog,
 		Order: n.order(r.ID), DiskFault: n.disk.Broken, TermSaved: disk.Votes.Saved, Reserve: disk.Votes.Reserve, Retimed: network.Retime, Beats: n.beats,
-		Barred: n.overText(), Held: !n.epochs.asked.Load(), Siblings: n.all, Vote: n.opts.Pair.Vote(),
+		FencedOut: n.overText(), StartupHold: !n.epochs.asked.Load(), Siblings: n.all, Vote: n.opts.Pair.Vote(),
 		TryDisk: n.probe.Try, Replaceable: n.replaceable, Carried: n.before.take(r.ID),
 		Rush: n.opts.Rush, Deadlines: n.opts.Deadlines,
 	}
 	here := slices.ContainsFunc(r.Voters, func(v state.GroupVoter) bool { return v.ID == n.opts.Identity.NodeID })
 	if here && !disk.Existing {
-		if err := group.Begin(parts, r.Voters); err != nil {
+		if err := group.BootstrapGroup(parts, r.Voters); err != nil {
 			network.Close()
 			return err
 		}
 		// A process that has just started may be the result of a recovery. It must wait for the
 		// leases of the lost nodes, even in a group that it bootstraps only now.
 		parts.Begun = boottime.Now() >= n.start.promiseEnd
-		_, parts.Heir = n.groups.heirs.Load(r.ID)
+		_, parts.FirstLeader = n.groups.heirs.Load(r.ID)
 	}
 	g, err := group.Open(parts)
 	if err != nil {
@@ -199,12 +199,12 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 	// Catch up on the changes that the other groups received while this one was being opened.
 	g.SetTiming(n.timing())
 	if n.epochs.asked.Load() {
-		g.Unhold()
+		g.EndStartupHold()
 	}
 	if n.holders != nil {
 		g.Watch(n.holders)
-		if f := n.Barred(); f != nil {
-			g.Bar(f.Text)
+		if f := n.FencedOut(); f != nil {
+			g.FenceOut(f.Text)
 		}
 	}
 	return nil
@@ -230,7 +230,7 @@ func (n *Node) gives(s *state.State, r state.GroupRecord) bool {
 		return n.group.Wrote(r.Created) // leadership may have moved since
 	default:
 		g := n.Group(from)
-		return g != nil && g.Standing().Leading
+		return g != nil && g.Status().Leading
 	}
 }
 
@@ -365,7 +365,7 @@ func (n *Node) reconcileGroups(ctx context.Context) error {
 		}
 	}
 	for id, o := range n.groups.all() {
-		if !o.group.Standing().Leading {
+		if !o.group.Status().Leading {
 			continue
 		}
 		name := o.record.Name
@@ -376,7 +376,7 @@ func (n *Node) reconcileGroups(ctx context.Context) error {
 		changing.Go(func() { note(name, n.changeServers(o.group, s, reports)) }) // the groups share their syncs
 		note(name, n.reportFreed(ctx, o.group, s, o.group.State().ListVersion))
 	}
-	if n.group.Standing().Leading {
+	if n.group.Status().Leading {
 		note(state.DefaultGroup, n.reportFreed(ctx, n.group, s, s.Version))
 	}
 	changing.Wait()
@@ -397,12 +397,12 @@ func (n *Node) reportFreed(ctx context.Context, g *group.Group, s *state.State, 
 		return nil // retried in a later round
 	}
 	// This node's kernel says nothing about another node that may lead by now.
-	standing := g.Standing()
+	standing := g.Status()
 	if !standing.Leading || n.pairFacts(g, s, nil).peerMayStandIn(g.Configuration()) {
 		return nil
 	}
 	free := state.FreeCommand{Group: g.Name(), Version: version}
-	if n.group.Standing().Leading {
+	if n.group.Status().Leading {
 		return notStale(n.Apply(ctx, state.Command{Free: &free}))
 	}
 	leader, address := n.leader()
@@ -411,7 +411,7 @@ func (n *Node) reportFreed(ctx context.Context, g *group.Group, s *state.State, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return notStale(n.client.CallNode(ctx, leader, address, pathFree, Freed{FreeCommand: free, Term: standing.Term}, nil))
+	return notStale(n.client.CallNode(ctx, leader, address, pathFree, freed{FreeCommand: free, Term: standing.Term}, nil))
 }
 
 // notStale drops the refusals that mean that the report is no longer needed.
@@ -423,16 +423,16 @@ func notStale(err error) error {
 	return err
 }
 
-// A Freed is a group leader's report that the group has given up its leaving addresses.
-type Freed struct {
+// A freed is a group leader's report that the group has given up its leaving addresses.
+type freed struct {
 	state.FreeCommand
 	// Term is the term in which the sender leads the group.
 	Term uint64 `json:"term"`
 }
 
-// handleFree handles a Freed on the default group's leader. The report frees addresses for another
+// handleFree handles a freed message on the default group's leader. The report frees addresses for another
 // group, so it must come from the leader that this node follows in the reporting group.
-func (n *Node) handleFree(ctx context.Context, f Freed) (any, error) {
+func (n *Node) handleFree(ctx context.Context, f freed) (any, error) {
 	peer := port.PeerFromContext(ctx)
 	if _, ok := n.State().Nodes[peer]; !ok {
 		return nil, state.Refuse(state.CodeNotMember, "", "node %s is not a member", peer)
@@ -444,7 +444,7 @@ func (n *Node) handleFree(ctx context.Context, f Freed) (any, error) {
 	if g == nil || f.Group == state.DefaultGroup {
 		return nil, state.Refuse(state.CodeNotFound, "", "no group %.64q runs here", f.Group)
 	}
-	if !g.Speaks(f.Term, speakerFrom(ctx).Key()) {
+	if !g.Follows(f.Term, speakerFrom(ctx).Key()) {
 		return nil, state.Refuse(state.CodeNotLeader, "", "this node does not follow node %s in term %d of group %s", peer, f.Term, f.Group)
 	}
 	return nil, n.Apply(ctx, state.Command{Free: &f.FreeCommand})

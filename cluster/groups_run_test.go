@@ -50,7 +50,7 @@ func owners(all []*member) map[string][]string {
 	for _, m := range all {
 		for _, id := range m.Groups() {
 			if g := m.Group(id); g != nil {
-				if s := g.Standing(); s.Leading && s.LeaseUntil > 0 {
+				if s := g.Status(); s.Leading && s.LeaseUntil > 0 {
 					name := m.State().GroupName(id)
 					out[name] = append(out[name], m.Self().Name)
 				}
@@ -66,7 +66,7 @@ func listed(all []*member, want map[string]string) bool {
 	for _, m := range all {
 		for _, id := range m.Groups() {
 			g := m.Group(id)
-			if g == nil || !g.Standing().Leading {
+			if g == nil || !g.Status().Leading {
 				continue
 			}
 			list := g.State().Instances
@@ -123,7 +123,7 @@ func lengthen(t *testing.T, all []*member, timeout time.Duration) {
 	// Until the voters have answered once more, a stall of the old timeout would end the leadership.
 	testutil.Eventually(t, "a long lease", func() bool {
 		leader := leading(all...)
-		return leader != nil && leader.group.Standing().LeaseUntil > boottime.Now()+timeout/2
+		return leader != nil && leader.group.Status().LeaseUntil > boottime.Now()+timeout/2
 	})
 }
 
@@ -149,7 +149,7 @@ func TestNewGroupElectsWithoutWaitingForATimeout(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if g := back.Group(id); g == nil || g.Bound("anyone") <= 0 {
+		if g := back.Group(id); g == nil || g.PromiseRemaining("anyone") <= 0 {
 			t.Error("a restarted voter has forgotten its promise, and is free")
 		}
 	})
@@ -216,7 +216,7 @@ func TestGroupsAreCreatedAndRemoved(t *testing.T) {
 			}
 			slices.Sort(names)
 			id, ok := back.State().GroupByName("c")
-			return ok && slices.Equal(names, []string{"a", "c", "default"}) && back.Group(id).Standing().LeaderID != "" && back.Group(id).State().ListVersion > 0
+			return ok && slices.Equal(names, []string{"a", "c", "default"}) && back.Group(id).Status().LeaderID != "" && back.Group(id).State().ListVersion > 0
 		})
 
 		// All at once, and nobody has forgotten anything.
@@ -301,7 +301,7 @@ func TestOnlyTheGroupLeaderConfirmsARelease(t *testing.T) {
 			}
 			id, _ := first.State().GroupByName("b")
 			g := first.Group(id)
-			if !g.Standing().Leading {
+			if !g.Status().Leading {
 				return g.State().ListVersion >= first.State().Leaves(id)
 			}
 			to := all[0]
@@ -325,13 +325,13 @@ func TestOnlyTheGroupLeaderConfirmsARelease(t *testing.T) {
 		}
 		given("the leader of the default group")
 		// Nor is another member believed that does not lead.
-		var follows group.Standing
-		testutil.Eventually(t, "the leader of b is heard", func() bool { follows = first.Group(id).Standing(); return follows.LeaderID != "" })
+		var follows group.Status
+		testutil.Eventually(t, "the leader of b is heard", func() bool { follows = first.Group(id).Status(); return follows.LeaderID != "" })
 		for _, m := range all {
 			if m == first || m.Self().NodeID == follows.LeaderID {
 				continue
 			}
-			free := Freed{FreeCommand: state.FreeCommand{Group: id, Version: s.Version}, Term: follows.Term}
+			free := freed{FreeCommand: state.FreeCommand{Group: id, Version: s.Version}, Term: follows.Term}
 			if err := m.client.Call(t.Context(), first.Advertise(), pathFree, free, nil); err == nil {
 				t.Error("a member that does not lead b was believed")
 			}

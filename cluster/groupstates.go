@@ -10,8 +10,8 @@ import (
 // Members compare their ownership groups when they exchange notes. The default group is compared in
 // every report, but with many groups that would keep idle nodes busy.
 
-// A GroupState identifies the newest state that a node has applied in an ownership group.
-type GroupState struct {
+// A groupState identifies the newest state that a node has applied in an ownership group.
+type groupState struct {
 	Index uint64 `json:"index"`
 	Hash  string `json:"hash"`
 }
@@ -23,17 +23,17 @@ func (n *Node) watchGroups() {
 		n.start.groups[id] = o.opened
 		o.group.Watch(n.holders)
 	}
-	for id, p := range n.persisted.cache.Load().GroupPast {
+	for id, p := range n.persisted.cache.Load().GroupProgress {
 		n.holders.AcknowledgedIn(id, p.Boot, p.Acknowledged)
 	}
 }
 
 // groupStates returns this node's states, by group ID.
-func (n *Node) groupStates() map[string]GroupState {
-	out := make(map[string]GroupState)
+func (n *Node) groupStates() map[string]groupState {
+	out := make(map[string]groupState)
 	for id, o := range n.groups.all() {
 		if index, hash := o.group.States().Newest(); hash != "" {
-			out[id] = GroupState{index, hash}
+			out[id] = groupState{index, hash}
 		}
 	}
 	return out
@@ -41,7 +41,7 @@ func (n *Node) groupStates() map[string]GroupState {
 
 // compareGroups records how far a member has applied each group's log, and compares its states with
 // this node's.
-func (n *Node) compareGroups(from group.Speaker, states map[string]GroupState) {
+func (n *Node) compareGroups(from group.Sender, states map[string]groupState) {
 	applied := make(identity.Positions)
 	for id, o := range n.groups.all() {
 		s, ok := states[id]

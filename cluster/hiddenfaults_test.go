@@ -49,14 +49,14 @@ func TestRollbackOfAnotherGroupIsFound(t *testing.T) {
 			}
 			return all[2].Group(id).State().Version > before+3
 		})
-		if f := all[2].Barred(); f != nil {
+		if f := all[2].FencedOut(); f != nil {
 			t.Fatalf("a plain restart: %+v", f)
 		}
 		// Without a second voter the group has no leader that could notice the short log.
 		all[2].exchange(t.Context(), true)
 		all[2].stop()
 		all[1].stop()
-		testutil.Eventually(t, "no leader", func() bool { return !all[0].Group(id).Standing().Leading })
+		testutil.Eventually(t, "no leader", func() bool { return !all[0].Group(id).Status().Leading })
 		// The only node that knows must remember it across a restart.
 		all[0].persisted.mu.Lock()
 		all[0].persisted.at = time.Time{}
@@ -72,7 +72,7 @@ func TestRollbackOfAnotherGroupIsFound(t *testing.T) {
 		}
 		restart()
 		for _, m := range []*member{all[2], first} {
-			testutil.Eventually(t, m.Self().Name+" knows of the rollback", func() bool { return kindOf(m, node) == identity.FindingBack })
+			testutil.Eventually(t, m.Self().Name+" knows of the rollback", func() bool { return kindOf(m, node) == identity.FindingRolledBack })
 		}
 	})
 }
@@ -99,8 +99,8 @@ func TestDivergenceInAnotherGroupIsFound(t *testing.T) {
 func TestVoterThatIsSilentInOneGroupIsReported(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		all, id := withGroup(t)
-		follower := all[slices.IndexFunc(all, func(m *member) bool { return !m.Group(id).Standing().Leading })]
-		follower.Group(id).Bar("test")
+		follower := all[slices.IndexFunc(all, func(m *member) bool { return !m.Group(id).Status().Leading })]
+		follower.Group(id).FenceOut("test")
 		want := Unheard{Node: follower.Self().NodeID, Group: id}
 		testutil.Eventually(t, "it is reported", func() bool {
 			return slices.ContainsFunc(all[1].Reports(), func(r SeenReport) bool { return slices.Contains(r.Unheard, want) })
@@ -116,9 +116,9 @@ func TestReportsDoNotWaitForTheDisk(t *testing.T) {
 	m.persisted.mu.Lock() // as during a write
 	defer m.persisted.mu.Unlock()
 	for _, hint := range []string{"1", "2"} {
-		m.SetHint([]byte(hint))
+		m.SetHealth([]byte(hint))
 		testutil.Eventually(t, "a report", func() bool {
-			return slices.ContainsFunc(m.reports.all(), func(r SeenReport) bool { return string(r.Hint) == hint })
+			return slices.ContainsFunc(m.reports.all(), func(r SeenReport) bool { return string(r.Health) == hint })
 		})
 	}
 }

@@ -178,7 +178,7 @@ func TestHostileMemberIsContained(t *testing.T) {
 	// A voter is bound to its leader, whoever else says that it is free.
 	testutil.Eventually(t, "the victim follows", func() bool {
 		leader = leading(all[:]...)
-		return leader != nil && leader != victim && victim.group.Bound("nobody") > 0
+		return leader != nil && leader != victim && victim.group.PromiseRemaining("nobody") > 0
 	})
 	for _, r := range []group.Release{
 		{Group: state.DefaultGroup, Term: term(), Seq: 1e6, From: a.id, To: a.id},
@@ -193,7 +193,7 @@ func TestHostileMemberIsContained(t *testing.T) {
 			refusedWith(t, err, state.CodeNotLeader)
 		}
 	}
-	if holder, _, _ := victim.group.Holder(); holder == "" {
+	if holder, _, _ := victim.group.LastLeader(); holder == "" {
 		t.Error("a forged release freed the voter")
 	}
 
@@ -248,7 +248,7 @@ func TestAnotherNodeAtTheDialledAddressIsRefused(t *testing.T) {
 				}
 			}
 			const nobody = "lb9-00000000"
-			r := group.Release{Group: state.DefaultGroup, Term: g.Standing().Term, From: leader.Self().NodeID}
+			r := group.Release{Group: state.DefaultGroup, Term: g.Status().Term, From: leader.Self().NodeID}
 			for i, m := range others {
 				id, at := m.Self().NodeID, m.Advertise()
 				if calls.CallRebind(context.Background(), id, at, r) != nil || g.Warm(id, at) != nil {

@@ -33,15 +33,15 @@ const (
 	probeEvery = 500 * time.Millisecond
 )
 
-// A HoldersNote is what members exchange about the processes that hold their identities.
-type HoldersNote struct {
+// A incarnationsNote is what members exchange about the processes that hold their identities.
+type incarnationsNote struct {
 	Identities map[string]identity.IdentityNote `json:"identities,omitempty"` // by node ID
 	// Address is the sender's advertised address. Members are the addresses at which it has found
 	// other members, by node ID.
 	Address string            `json:"address,omitempty"`
 	Members map[string]string `json:"members,omitempty"`
 	// States are the sender's states of the ownership groups, by group ID. Only requests have them.
-	States map[string]GroupState `json:"states,omitempty"`
+	States map[string]groupState `json:"states,omitempty"`
 	// Before is what the receiver's earlier processes acknowledged in the ownership groups. Only
 	// replies have it.
 	Before identity.Positions `json:"before,omitempty"`
@@ -58,22 +58,22 @@ type findingWatch struct {
 	voided    bool
 }
 
-// note returns this node's HoldersNote.
-func (n *Node) note() HoldersNote {
-	return HoldersNote{Identities: n.holders.Notes(), Address: n.Advertise(), Members: n.memberAddresses()}
+// note returns this node's incarnationsNote.
+func (n *Node) note() incarnationsNote {
+	return incarnationsNote{Identities: n.holders.Notes(), Address: n.Advertise(), Members: n.memberAddresses()}
 }
 
 // openIdentity starts to track which processes hold the members' identities, including this node's.
 // It is called after the log is open and before the port accepts connections.
 func (n *Node) openIdentity(creds *pki.Credentials, claim uint64) {
-	run := identity.Run{Boot: identity.NewBoot(), Claim: claim, Start: n.group.Position()}
+	run := identity.Incarnation{Boot: identity.NewBoot(), Generation: claim, Start: n.group.Position()}
 	run.Start.Term = max(run.Start.Term, n.votes.MayHaveVotedIn())
 	run = n.before.continuedBy(run)
 	n.holders = identity.New(n.opts.Identity.NodeID, run, boottime.Now, func() { group.Signal(n.findings.urgent); group.Signal(n.findings.changed) })
 	if n.start.rolledBack {
 		n.holders.Lost(n.opts.Identity.NodeID)
 	}
-	for id, p := range n.persisted.cache.Load().Past {
+	for id, p := range n.persisted.cache.Load().Progress {
 		if n.member(id) {
 			n.holders.Remember(id, p)
 		}
@@ -97,13 +97,13 @@ func (n *Node) member(id string) bool {
 // meet records a completed handshake. It refuses Raft connections from a process that is fenced
 // out.
 func (n *Node) meet(proto, nodeID, run string, begun time.Duration, address string) error {
-	r, ok := identity.ParseRun(run)
+	r, ok := identity.ParseIncarnation(run)
 	if !ok || !n.member(nodeID) {
 		return nil
 	}
 	n.pauses.met(nodeID, r.Boot)
 	n.cut(nodeID, n.holders.Met(nodeID, r, begun, address))
-	if f := n.holders.Barred(nodeID, r.Boot); f != nil && proto != pki.ProtoAPI {
+	if f := n.holders.FencedOut(nodeID, r.Boot); f != nil && proto != pki.ProtoAPI {
 		return fmt.Errorf("node %s does not take part: %s", nodeID, f.Text)
 	}
 	return nil
@@ -116,7 +116,7 @@ func (n *Node) cut(nodeID string, boots []string) {
 		return
 	}
 	n.port.CutOffRuns(nodeID, func(run string) bool {
-		r, ok := identity.ParseRun(run)
+		r, ok := identity.ParseIncarnation(run)
 		return ok && slices.Contains(boots, r.Boot)
 	})
 }
@@ -128,7 +128,7 @@ func (n *Node) keepIdentities(ctx context.Context) {
 	defer ticks.Stop()
 	said := make(map[identity.Finding]bool)
 	tries, round := 0, 0
-	var told map[string]GroupState // in the last exchange; nil if a call failed
+	var told map[string]groupState // in the last exchange; nil if a call failed
 	for {
 		if err := n.opts.DataDir.NoteMachine(n.opts.Machine()); err != nil {
 			n.log.Debug("cannot record this machine's interfaces", "error", err)
@@ -195,16 +195,16 @@ func (n *Node) actOnFindings(said map[identity.Finding]bool) {
 	recovering := !n.epochs.founds().IsZero() || n.outdated() != nil
 	for _, f := range findings {
 		// Such a node was cut off before. Another cut would break the calls of the recovery.
-		survivor := recovering && said[f] && f.Kind == identity.FindingBack
+		survivor := recovering && said[f] && f.Kind == identity.FindingRolledBack
 		if f.Kind != identity.FindingDiverged {
 			if f.Node == self {
 				for _, g := range n.all() {
-					g.Bar(f.Text)
+					g.FenceOut(f.Text)
 				}
 			} else if !survivor {
 				n.port.CutOffRuns(f.Node, func(run string) bool {
-					r, ok := identity.ParseRun(run)
-					return ok && n.holders.Barred(f.Node, r.Boot) != nil
+					r, ok := identity.ParseIncarnation(run)
+					return ok && n.holders.FencedOut(f.Node, r.Boot) != nil
 				})
 			}
 		}
@@ -212,7 +212,7 @@ func (n *Node) actOnFindings(said map[identity.Finding]bool) {
 			said[f] = true
 			n.log.Error("identity: "+f.Text, "member", n.nameOf(f.Node), "id", f.Node, "kind", f.Kind, "hint", f.Hint)
 		}
-		if f.Node == self && f.Kind == identity.FindingBack {
+		if f.Node == self && f.Kind == identity.FindingRolledBack {
 			back = true
 			n.voidIfBack(f)
 		}
@@ -239,7 +239,7 @@ func (n *Node) voidIfBack(f identity.Finding) {
 	if now-n.findings.backSince < backFor || n.findings.voided {
 		return
 	}
-	if err := n.opts.DataDir.MarkVoid(f); err != nil {
+	if err := n.opts.DataDir.MarkRolledBack(f); err != nil {
 		n.log.Error("cannot write the data directory", "error", err)
 		return
 	}
@@ -271,12 +271,12 @@ func (n *Node) Findings() []identity.Finding {
 	return all
 }
 
-// Barred returns why this node is fenced out and may neither vote nor own, or nil.
-func (n *Node) Barred() *identity.Finding {
+// FencedOut returns why this node is fenced out and may neither vote nor own, or nil.
+func (n *Node) FencedOut() *identity.Finding {
 	if f := n.outdated(); f != nil {
 		return f
 	}
-	return n.holders.Barred(n.opts.Identity.NodeID, n.holders.Run.Boot)
+	return n.holders.FencedOut(n.opts.Identity.NodeID, n.holders.Run.Boot)
 }
 
 // exchange swaps notes with all members. It uses new connections, because the handshake proves to
@@ -319,7 +319,7 @@ func (n *Node) exchange(ctx context.Context, witnesses bool) (allReplied bool) {
 			defer caller.Close()
 			note := n.note()
 			note.States = n.groupStates()
-			var got HoldersNote
+			var got incarnationsNote
 			if err := caller.Call(ctx, address, pathHolders, note, &got); err != nil {
 				n.log.Debug("cannot compare identities", "address", address, "error", err)
 				failed.Store(true)
@@ -338,14 +338,14 @@ func (n *Node) exchange(ctx context.Context, witnesses bool) (allReplied bool) {
 	return !failed.Load()
 }
 
-func (n *Node) learn(got HoldersNote) {
+func (n *Node) learn(got incarnationsNote) {
 	n.heardOf(got.Members)
 	for id, boots := range n.holders.Learn(got.Identities, n.member) {
 		n.cut(id, boots)
 	}
 }
 
-func (n *Node) handleHolders(ctx context.Context, in HoldersNote) (any, error) {
+func (n *Node) handleHolders(ctx context.Context, in incarnationsNote) (any, error) {
 	if !n.member(port.PeerFromContext(ctx)) {
 		n.strangers.met(in.Address)
 		return nil, state.Refuse(state.CodeNotMember, "", "this node is not a member")
@@ -364,15 +364,15 @@ func (n *Node) handleHolders(ctx context.Context, in HoldersNote) (any, error) {
 // believed refuses requests from a process that is fenced out.
 func (n *Node) believed(ctx context.Context) error {
 	id := port.PeerFromContext(ctx)
-	if f := n.holders.Barred(id, port.BootFromContext(ctx)); f != nil {
+	if f := n.holders.FencedOut(id, port.BootFromContext(ctx)); f != nil {
 		return state.Refuse(state.CodeIdentity, f.Hint, "node %s does not take part: %s", n.nameOf(id), f.Text)
 	}
 	return nil
 }
 
 // speakerFrom returns the sender of a node API request.
-func speakerFrom(ctx context.Context) group.Speaker {
-	return group.Speaker{ID: port.PeerFromContext(ctx), Boot: port.BootFromContext(ctx)}
+func speakerFrom(ctx context.Context) group.Sender {
+	return group.Sender{ID: port.PeerFromContext(ctx), Boot: port.BootFromContext(ctx)}
 }
 
 // notBelieved starts an exchange if a member has refused a call because of this node's identity.

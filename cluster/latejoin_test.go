@@ -57,13 +57,13 @@ func TestReturningVoterFollowsALeaderThatJoinedMeanwhile(t *testing.T) {
 		}
 		testutil.Eventually(t, "the voter that was absent follows it", func() bool {
 			_, knows := back.State().Nodes[id]
-			return knows && back.Group(state.DefaultGroup).Standing().LeaderID == id
+			return knows && back.Group(state.DefaultGroup).Status().LeaderID == id
 		})
 		// It counts: three of the four are left.
 		present[0].stop()
 		testutil.Eventually(t, "a lease", func() bool {
 			leader = leading(newcomer, present[1], back)
-			return leader != nil && leader.Group(state.DefaultGroup).Standing().LeaseUntil > 0
+			return leader != nil && leader.Group(state.DefaultGroup).Status().LeaseUntil > 0
 		})
 	})
 }
@@ -77,16 +77,16 @@ func TestWhichPeersMaySendRaftRequests(t *testing.T) {
 	for _, c := range []struct {
 		name, node, heard string
 		state             *state.State
-		here              group.Standing
+		here              group.Status
 		code              string
 	}{
-		{name: "a member", node: "member", state: s, here: group.Standing{LeaderID: "member"}},
+		{name: "a member", node: "member", state: s, here: group.Status{LeaderID: "member"}},
 		{name: "anybody before the state is known", node: "new", state: &state.State{}},
 		{name: "a node that may have joined in this one's absence", node: "new", state: s},
-		{name: "the leader that is followed, by a state from before it joined", node: "new", state: s, here: group.Standing{LeaderID: "new"}},
-		{name: "a stranger while a leader is heard", node: "new", state: s, here: group.Standing{LeaderID: "member"}, code: state.CodeNotMember},
-		{name: "a successor of which only beats have come", node: "new", heard: "new", state: s, here: group.Standing{LeaderID: "member"}},
-		{name: "a stranger to the leader", node: "new", state: s, here: group.Standing{Leading: true}, code: state.CodeNotMember},
+		{name: "the leader that is followed, by a state from before it joined", node: "new", state: s, here: group.Status{LeaderID: "new"}},
+		{name: "a stranger while a leader is heard", node: "new", state: s, here: group.Status{LeaderID: "member"}, code: state.CodeNotMember},
+		{name: "a successor of which only beats have come", node: "new", heard: "new", state: s, here: group.Status{LeaderID: "member"}},
+		{name: "a stranger to the leader", node: "new", state: s, here: group.Status{Leading: true}, code: state.CodeNotMember},
 		{name: "a removed node", node: "gone", state: s, code: state.CodeRemoved},
 	} {
 		err := mayLead(c.state, c.node, c.here, c.heard)

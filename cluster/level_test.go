@@ -11,7 +11,7 @@ import (
 )
 
 func TestFeatureLevelRisesWhenAllMembersSupportIt(t *testing.T) {
-	s, err := state.New().Apply(state.Command{At: time.Now(), Found: &state.Founding{
+	s, err := state.New().Apply(state.Command{At: time.Now(), Found: &state.BootstrapCommand{
 		ClusterID: "c", Node: state.NodeRecord{ID: "lb1-00000001", Name: "lb1", Address: "192.0.2.1:7946"}, Heartbeat: time.Second,
 	}}, 1)
 	if err != nil {
@@ -71,7 +71,7 @@ func TestNodeThatIsTooOldDoesNotLead(t *testing.T) {
 		check := func(m *member) {
 			t.Helper()
 			testutil.Eventually(t, "says why", func() bool { return strings.Contains(m.LogFault(), `unknown field "teleport"`) })
-			if why := m.group.Unfit(); !strings.Contains(why, "older than its cluster") {
+			if why := m.group.CampaignFault(); !strings.Contains(why, "older than its cluster") {
 				t.Errorf("stands for election: %q", why)
 			}
 		}

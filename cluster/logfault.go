@@ -30,7 +30,7 @@ func (n *Node) LogFault() string {
 	if err := n.group.Stopped(); err != nil {
 		return err.Error()
 	}
-	if f := n.Barred(); f != nil {
+	if f := n.FencedOut(); f != nil {
 		return "this node does not take part: " + f.Text
 	}
 	if why := n.groups.fault.Load(); why != nil && *why != "" {

@@ -49,7 +49,7 @@ func (n *Node) keepMembership(ctx context.Context) {
 	var settle settling
 	for {
 		changed := n.Changed()
-		if n.group.Standing().Leading {
+		if n.group.Status().Leading {
 			if err := n.reconcile(ctx, &settle); err != nil && ctx.Err() == nil && n.waits.News(err.Error(), time.Now()) {
 				n.log.Warn("cannot update the membership", "error", err)
 			}
@@ -123,9 +123,9 @@ func (n *Node) reconcile(ctx context.Context, settle *settling) error {
 		}
 	}
 	for id, node := range n.State().Nodes {
-		if claim := n.holders.Claim(id); claim > node.Claim && s.FeatureLevel() >= 2 {
+		if claim := n.holders.Generation(id); claim > node.Generation && s.FeatureLevel() >= 2 {
 			n.log.Warn("node was moved to another machine", "member", node.Name)
-			node.Claim = claim
+			node.Generation = claim
 			if err := n.Apply(ctx, state.Command{PutNode: &node}); err != nil {
 				failures = append(failures, fmt.Errorf("record the move of %s: %w", node.Name, err))
 			}
@@ -161,7 +161,7 @@ func (n *Node) found(ctx context.Context) error {
 	if id.Origin == store.OriginJoin {
 		return errors.New("this node joined a cluster whose log is empty")
 	}
-	seed, err := n.opts.DataDir.Seed()
+	seed, err := n.opts.DataDir.InitialState()
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (n *Node) found(ctx context.Context) error {
 		}
 	}
 	seed.Settings.DrainProxies = true
-	err = n.Apply(ctx, state.Command{Found: &state.Founding{
+	err = n.Apply(ctx, state.Command{Found: &state.BootstrapCommand{
 		ClusterID: id.ClusterID,
 		Node:      state.NodeRecord{ID: id.NodeID, Name: id.Name, Address: n.Advertise(), Witness: id.Witness},
 		Heartbeat: n.opts.Heartbeat, Instances: instances, Tokens: seed.Tokens, Level: state.FeatureLevel,
@@ -185,7 +185,7 @@ func (n *Node) found(ctx context.Context) error {
 		return fmt.Errorf("bootstrap cluster: %w", err)
 	}
 	n.log.Info("cluster bootstrapped", "cluster", id.ClusterID)
-	return n.opts.DataDir.DropSeed()
+	return n.opts.DataDir.DropInitialState()
 }
 
 // reconcileRaft makes the first needed change to the default group's configuration that Raft
@@ -230,7 +230,7 @@ func raftChanges(s *state.State, self string, c raft.Configuration, reports map[
 		case server.Address != want.Address:
 			if other, taken := at[want.Address]; taken {
 				// Raft allows one server per address, even while nodes swap addresses.
-				other.Address = raft.ServerAddress(port.Nowhere(string(other.ID)))
+				other.Address = raft.ServerAddress(port.PlaceholderAddress(string(other.ID)))
 				room = append(room, raftChange{what: "node address is in use by another member", name: s.Nodes[string(other.ID)].Name, server: other})
 				continue
 			}
@@ -252,7 +252,7 @@ func raftAddress(s *state.State, self string, node state.NodeRecord, reports map
 	fresh := func(id string) bool { r, ok := reports[id]; return id == self || ok && r.Age < reportFresh }
 	for id, other := range s.Nodes {
 		if id != node.ID && other.Address == node.Address && !fresh(node.ID) && (fresh(id) || id < node.ID) {
-			return port.Nowhere(node.ID)
+			return port.PlaceholderAddress(node.ID)
 		}
 	}
 	return node.Address
@@ -344,7 +344,7 @@ type leadership struct {
 
 // ledFor returns a lower bound on how long this node has led in its current term, or 0 if it does not lead.
 func (n *Node) ledFor() time.Duration {
-	standing := n.group.Standing()
+	standing := n.group.Status()
 	if !standing.Leading {
 		return 0
 	}

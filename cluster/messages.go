@@ -48,8 +48,8 @@ type Hello struct {
 	Clock time.Time `json:"clock"`
 	// Epoch is the recovery generation in which the node is a member. Founding is one that it is
 	// about to start.
-	Epoch    identity.Epoch `json:"epoch,omitzero"`
-	Founding identity.Epoch `json:"founding,omitzero"`
+	Epoch    identity.Recovery `json:"epoch,omitzero"`
+	Founding identity.Recovery `json:"founding,omitzero"`
 	// Out is set if the node is fenced out because the cluster is in a later epoch.
 	Out bool `json:"out,omitempty"`
 	// Current is set if the node has been up long enough to know of any later epoch.
@@ -58,8 +58,8 @@ type Hello struct {
 	Level int `json:"level,omitempty"`
 }
 
-// A Greeting is the request for a Hello.
-type Greeting struct {
+// A greeting is the request for a Hello.
+type greeting struct {
 	// Address is the sender's advertised address.
 	Address string `json:"address,omitempty"`
 }
@@ -94,7 +94,7 @@ type JoinAnswer struct {
 	Heartbeat state.HeartbeatSetting `json:"heartbeat"`
 	Nodes     []state.NodeRecord     `json:"nodes"`
 	// Epoch is the recovery generation to which the node is admitted.
-	Epoch identity.Epoch `json:"epoch,omitzero"`
+	Epoch identity.Recovery `json:"epoch,omitzero"`
 	// A request with TestOnly gets only Nodes, Cloud and Instances, so that the node can test itself before it joins.
 	// A member before 0.8.0 gives none of them, and one before 1.0.0 gives Instances only with state.Settings.Cloud.
 	Cloud     string           `json:"cloud,omitempty"`
@@ -126,8 +126,8 @@ type Report struct {
 	// Level is the feature level that the node supports. 0 means the first level.
 	Level int `json:"level,omitempty"`
 	// Run is the reporting process. At is the node's term and last log index.
-	Run identity.Run      `json:"run,omitzero"`
-	At  identity.Position `json:"at,omitzero"`
+	Run identity.Incarnation `json:"run,omitzero"`
+	At  identity.Position    `json:"at,omitzero"`
 	// StateIndex is the newest applied log entry, and StateHash the hash of the state after it.
 	StateIndex uint64 `json:"state_index,omitempty"`
 	StateHash  string `json:"state_hash,omitempty"`
@@ -143,8 +143,8 @@ type Report struct {
 	Leaving string `json:"leaving,omitempty"`
 	// Stamp changes whenever the report has news. It is 0 if the node's version has no stamps.
 	Stamp uint32 `json:"stamp,omitempty"`
-	// Hint is the health report for the leader's policy. This package does not interpret it.
-	Hint json.RawMessage `json:"hint,omitempty"`
+	// Health is the health report for the leader's policy. This package does not interpret it.
+	Health json.RawMessage `json:"hint,omitempty"`
 }
 
 // A SeenReport is a report and its age.
@@ -158,8 +158,8 @@ type SeenReport struct {
 	Direct bool `json:"-"`
 }
 
-// A ReportAnswer is the leader's reply to a report: the newest report of every node.
-type ReportAnswer struct {
+// A reportAnswer is the leader's reply to a report: the newest report of every node.
+type reportAnswer struct {
 	Reports []SeenReport `json:"reports"`
 }
 

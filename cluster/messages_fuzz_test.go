@@ -77,7 +77,7 @@ func FuzzMember(f *testing.F) {
 	f.Add([]byte(`{"secret":"` + pki.NewSecret().Text() + `"}`))
 	ofLeaders := []string{pathPrepare, pathRelease, pathRebind, pathFree, pathYield, pathStage}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		var says Greeting
+		var says greeting
 		if json.NewDecoder(bytes.NewReader(body)).Decode(&says); says.Address != address && state.CheckAddress(says.Address) == nil {
 			return // the leader would dial a stranger
 		}

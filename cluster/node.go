@@ -141,7 +141,7 @@ type Node struct {
 	groups    groupSet
 	trust     *trust
 	epochs    epochs
-	holders   *identity.Holders // which processes hold the members' identities
+	holders   *identity.Incarnations // which processes hold the members' identities
 	diverged  *state.Divergence
 	findings  findingWatch
 	strangers strangers
@@ -206,7 +206,7 @@ func OpenNode(o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	seeds, err := o.DataDir.Seeds()
+	seeds, err := o.DataDir.PeerAddresses()
 	if errors.Is(err, store.ErrDamaged) { // the cache has the members' addresses too
 		o.Log.Warn("ignoring a damaged file of the data directory", "error", err)
 	} else if err != nil {
@@ -215,7 +215,7 @@ func OpenNode(o Options) (*Node, error) {
 	if o.Machine == nil {
 		o.Machine = machine.NewPoller().Read
 	}
-	claim, err := o.DataDir.Claim(o.Identity.Name, o.Machine())
+	claim, err := o.DataDir.CheckMachine(o.Identity.Name, o.Machine())
 	rolledBack := o.OpenRolledBack && errors.Is(err, store.ErrRolledBack)
 	if err != nil && !rolledBack {
 		return nil, err
@@ -428,7 +428,7 @@ func (n *Node) Apply(ctx context.Context, c state.Command) error {
 	c.At = time.Now()
 	if c.Configure != nil || c.AddVIP != nil || c.Raise != nil {
 		c.Voters = n.group.Voters() // the first voters of any group that the command creates
-		if err := n.pairFacts(n.group, n.State(), nil).refuseRegrouping(c); err != nil && n.group.Standing().Leading {
+		if err := n.pairFacts(n.group, n.State(), nil).refuseRegrouping(c); err != nil && n.group.Status().Leading {
 			return err
 		}
 	}
@@ -530,7 +530,7 @@ func (n *Node) followState(ctx context.Context) {
 			}
 			maps.DeleteFunc(cut, func(id string, _ bool) bool { return !removed(id) })
 			for id, node := range s.Nodes {
-				n.holders.Claimed(id, node.Claim)
+				n.holders.SawGeneration(id, node.Generation)
 			}
 			if now := slices.Sorted(maps.Keys(s.Nodes)); !slices.Equal(now, members) {
 				members = now

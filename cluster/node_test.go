@@ -115,7 +115,7 @@ func (m *member) stop() {
 	}
 }
 
-func prepare(t testing.TB, dir string, id store.Identity, secret pki.Secret, cache store.Cache, seed *store.Seed) {
+func prepare(t testing.TB, dir string, id store.Identity, secret pki.Secret, cache store.Cache, seed *store.InitialState) {
 	t.Helper()
 	data, err := store.OpenDataDir(dir)
 	if err != nil {
@@ -137,7 +137,7 @@ func startFirst(t testing.TB, token *pki.Token) (*member, pki.Secret) {
 	}
 	*token = pki.NewToken(authority)
 	dir := t.TempDir()
-	prepare(t, dir, store.Identity{ClusterID: secret.ClusterID(), NodeID: store.NewNodeID("lb1"), Name: "lb1", Origin: store.OriginInit}, secret, store.Cache{}, &store.Seed{
+	prepare(t, dir, store.Identity{ClusterID: secret.ClusterID(), NodeID: store.NewNodeID("lb1"), Name: "lb1", Origin: store.OriginInit}, secret, store.Cache{}, &store.InitialState{
 		Tokens: []state.TokenRecord{{ID: token.ID, Hash: token.Hash(), Expires: time.Now().Add(time.Hour), Uses: 2}},
 		Instances: []state.Instance{{Name: "default", Group: state.DefaultGroup, Addresses: []state.Address{
 			{Prefix: netip.MustParsePrefix("192.0.2.10/24")},
@@ -197,7 +197,7 @@ func voters(m *member) int {
 
 func leading(ms ...*member) *member {
 	for _, m := range ms {
-		if m.Group(state.DefaultGroup).Standing().Leading {
+		if m.Group(state.DefaultGroup).Status().Leading {
 			return m
 		}
 	}
@@ -251,7 +251,7 @@ func TestInitJoinTransferRestart(t *testing.T) {
 				err := leader.Group(state.DefaultGroup).Transfer(context.Background(), target.Self().NodeID, "test", false)
 				t.Logf("handed over: %v", err)
 			}
-			s := target.Group(state.DefaultGroup).Standing()
+			s := target.Group(state.DefaultGroup).Status()
 			return s.Leading && s.LeaseUntil > 0
 		})
 		if r, _ := target.Group(state.DefaultGroup).LastRelease(); r.Reason != "test" || r.To != target.Self().NodeID {
@@ -271,7 +271,7 @@ func TestInitJoinTransferRestart(t *testing.T) {
 			return lb1.State().Nodes[id].Address == address && lb2.State().Nodes[id].Address == address && lb3.State().Nodes[id].Address == address
 		})
 		testutil.Eventually(t, "moved member follows a leader", func() bool {
-			return lb1.Group(state.DefaultGroup).Standing().LeaderID != ""
+			return lb1.Group(state.DefaultGroup).Status().LeaderID != ""
 		})
 
 		// All at once.
@@ -425,7 +425,7 @@ func TestRemovedNodeIsCutOff(t *testing.T) {
 		})
 		refusedWith(t, err, state.CodeRemoved)
 		testutil.Eventually(t, "the removed node says so", func() bool { return strings.Contains(gone.Phase(), "was removed from the cluster") })
-		testutil.Eventually(t, "others still agree", func() bool { return stays.Group(state.DefaultGroup).Standing().LeaderID != "" })
+		testutil.Eventually(t, "others still agree", func() bool { return stays.Group(state.DefaultGroup).Status().LeaderID != "" })
 	})
 }
 

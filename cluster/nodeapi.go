@@ -13,7 +13,7 @@ import (
 )
 
 // handleHello replies to any holder of the cluster secret.
-func (n *Node) handleHello(ctx context.Context, in Greeting) (any, error) {
+func (n *Node) handleHello(ctx context.Context, in greeting) (any, error) {
 	if n.believed(ctx) == nil {
 		n.said(port.PeerFromContext(ctx), in.Address)
 	}
@@ -53,7 +53,7 @@ func (n *Node) spokenFor(ctx context.Context, r group.Release) (*group.Group, er
 	if err := n.believed(ctx); err != nil {
 		return nil, err
 	}
-	if !g.Speaks(r.Term, speakerFrom(ctx).Key()) {
+	if !g.Follows(r.Term, speakerFrom(ctx).Key()) {
 		return nil, state.Refuse(state.CodeNotLeader, "", "this voter does not follow node %s in term %d", r.From, r.Term)
 	}
 	return g, nil
@@ -64,7 +64,7 @@ func (n *Node) handlePrepare(ctx context.Context, r group.Release) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	return nil, g.Prepared(r)
+	return nil, g.HandlePrepare(r)
 }
 
 func (n *Node) handleRelease(ctx context.Context, r group.Release) (any, error) {
@@ -72,7 +72,7 @@ func (n *Node) handleRelease(ctx context.Context, r group.Release) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	return nil, g.Released(r)
+	return nil, g.HandleRelease(r)
 }
 
 func (n *Node) handleRebind(ctx context.Context, r group.Release) (any, error) {
@@ -80,7 +80,7 @@ func (n *Node) handleRebind(ctx context.Context, r group.Release) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !g.Rebound(r, speakerFrom(ctx).Key()) {
+	if !g.HandleRenewal(r, speakerFrom(ctx).Key()) {
 		return nil, state.Refuse(state.CodeNotLeader, "", "this voter is already in a later term, or cannot write this term to disk")
 	}
 	return nil, nil
@@ -113,7 +113,7 @@ func (n *Node) apiHandler() http.Handler {
 // tellRemoved replies to every request of a removed node that it was removed.
 func (n *Node) tellRemoved(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		port.Await(r.Context())
+		port.Throttle(r.Context())
 		if gone, ok := n.State().Removed[port.PeerFromContext(r.Context())]; ok && r.URL.Path != pathEpoch {
 			port.Answer(w, nil, state.RemovedRefusal(gone))
 			return
@@ -131,7 +131,7 @@ func (n *Node) membersOnly(h http.Handler) http.Handler {
 		switch _, ok := n.State().Nodes[peer]; {
 		case ok, isPeersClaim:
 			h.ServeHTTP(w, r)
-		case n.group.Standing().Leading:
+		case n.group.Status().Leading:
 			port.Answer(w, nil, state.Refuse(state.CodeNotMember, "", "this node is not a member"))
 		default:
 			// Just after a start, the state is outdated or empty. Only a leader can be sure that a

@@ -36,13 +36,13 @@ func (n *Node) openGroup(heartbeat state.HeartbeatSetting, version uint64) error
 		Sink: n.sink(state.DefaultGroup), Lateness: n.opts.Lateness, Inner: network, Logs: logs, Stable: disk.Votes, Snapshots: disk.Snapshots,
 		Peers: memberCalls{n.client, n.releases}, Changed: n.changed, RaftLog: n.opts.RaftLog,
 		Order: n.order(state.DefaultGroup), DiskFault: n.disk.Broken, TermSaved: disk.Votes.Saved, Reserve: disk.Votes.Reserve, Retimed: network.Retime, Beats: n.beats,
-		Barred: n.overText(), Held: !n.epochs.asked.Load(), Siblings: n.all, Vote: n.opts.Pair.Vote(),
+		FencedOut: n.overText(), StartupHold: !n.epochs.asked.Load(), Siblings: n.all, Vote: n.opts.Pair.Vote(),
 		TryDisk: n.probe.Try, Replaceable: n.replaceable, Carried: n.before.take(state.DefaultGroup),
 		Rush: n.opts.Rush, Deadlines: n.opts.Deadlines,
 	}
 	n.start.hasLog = disk.Existing
 	if id.Origin == store.OriginInit && !n.start.hasLog {
-		if err := group.Found(parts, n.Advertise()); err != nil {
+		if err := group.BootstrapAlone(parts, n.Advertise()); err != nil {
 			return fail(err)
 		}
 		if err := n.mark(); err != nil {

@@ -40,7 +40,7 @@ func (n *Node) openPair() (run func(context.Context)) {
 }
 
 func (h pairHost) Self() (id string, claim uint64) {
-	return h.opts.Identity.NodeID, h.holders.Run.Claim
+	return h.opts.Identity.NodeID, h.holders.Run.Generation
 }
 
 func (h pairHost) StatusChanged() { h.reconcileSoon() }
@@ -50,8 +50,8 @@ var _ pair.KeyedHost = pairHost{}
 func (h pairHost) Keys(purpose string) [][]byte { return h.trust.keyring.Load().Derive(purpose) }
 
 func (h pairHost) Exchange(ctx context.Context, peer string, out pair.Note) (in pair.Note, err error) {
-	address := port.Nowhere(peer) // the address book may know better than an unapplied state
-	if node, ok := h.Known().Nodes[peer]; ok {
+	address := port.PlaceholderAddress(peer) // the address book may know better than an unapplied state
+	if node, ok := h.LastKnownState().Nodes[peer]; ok {
 		address = node.Address
 	}
 	if err := h.client.CallNode(ctx, peer, address, pathPair, out, &in); err != nil {
@@ -110,7 +110,7 @@ func (n *Node) pairFacts(g *group.Group, s *state.State, reports map[string]Seen
 		state: s, self: n.opts.Identity.NodeID, status: n.opts.Pair.Status(),
 		alive: func(id string) bool { r, ok := reports[id]; return ok && r.Age < reportFresh },
 		current: func(id string) bool {
-			ago, ok := g.Contact(id)
+			ago, ok := g.LastAck(id)
 			return ok && ago < s.Heartbeat.Counted()/2 && g.HasLog(id)
 		},
 	}

@@ -16,7 +16,7 @@ import (
 
 // persisted is what this node has written to its data directory, apart from Raft's files.
 type persisted struct {
-	fault atomic.Pointer[string] // see Unkept
+	fault atomic.Pointer[string] // see CacheFault
 	// cache is what is on disk, and reported the state version that the node may report. Readers
 	// do not take mu, because they must not wait for the disk.
 	cache    atomic.Pointer[store.Cache]
@@ -72,7 +72,7 @@ func (n *Node) leaderAwaitsVersion() bool {
 	return h.Current != h.Previous || !slices.Contains(n.group.Voters(), n.opts.Identity.NodeID)
 }
 
-// keep calls persist and records any failure for Unkept.
+// keep calls persist and records any failure for CacheFault.
 func (n *Node) keep() (version uint64) {
 	version, err := n.persist()
 	text := ""
@@ -85,9 +85,9 @@ func (n *Node) keep() (version uint64) {
 	return version
 }
 
-// Unkept returns why this node cannot write its cache of the state to disk, or "". The node still
+// CacheFault returns why this node cannot write its cache of the state to disk, or "". The node still
 // takes part, because other nodes rely only on what it has written.
-func (n *Node) Unkept() string {
+func (n *Node) CacheFault() string {
 	if text := n.persisted.fault.Load(); text != nil {
 		return *text
 	}
@@ -100,10 +100,10 @@ func (n *Node) persist() (uint64, error) {
 	n.persisted.mu.Lock()
 	defer n.persisted.mu.Unlock()
 	s, old := n.State(), n.persisted.cache.Load()
-	pasts, members, names := n.holders.Pasts(), n.port.Book.Remembered(n.opts.Identity.NodeID), n.port.Names.Worked()
+	pasts, members, names := n.holders.Progress(), n.port.Book.Remembered(n.opts.Identity.NodeID), n.port.Names.Worked()
 	moved := !maps.EqualFunc(members, old.Members, slices.Equal) || !maps.Equal(names, old.Names)
-	groupPasts := n.holders.GroupPasts(func(id string) bool { return n.Group(id) != nil })
-	advanced := !maps.Equal(pasts, old.Past) || !maps.EqualFunc(groupPasts, old.GroupPast, identity.GroupPast.Equal)
+	groupPasts := n.holders.GroupProgress(func(id string) bool { return n.Group(id) != nil })
+	advanced := !maps.Equal(pasts, old.Progress) || !maps.EqualFunc(groupPasts, old.GroupProgress, identity.GroupProgress.Equal)
 	if !s.Founded() || s.Version == n.persisted.version && !moved && !advanced {
 		return n.persisted.version, nil
 	}
@@ -114,7 +114,7 @@ func (n *Node) persist() (uint64, error) {
 	if err := n.mark(); err != nil {
 		return n.persisted.version, err
 	}
-	cache := store.Cache{Heartbeat: s.Heartbeat, Version: s.Version, Past: pasts, GroupPast: groupPasts, Members: members, Names: names}
+	cache := store.Cache{Heartbeat: s.Heartbeat, Version: s.Version, Progress: pasts, GroupProgress: groupPasts, Members: members, Names: names}
 	for _, node := range s.SortedNodes() {
 		if node.ID != n.opts.Identity.NodeID {
 			cache.Addresses = append(cache.Addresses, node.Address)

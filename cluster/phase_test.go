@@ -36,7 +36,7 @@ func TestFailedBootstrapIsReported(t *testing.T) {
 		secret, dir := pki.NewSecret(), t.TempDir()
 		twice := []state.Address{{Prefix: netip.MustParsePrefix("192.0.2.10/24")}, {Prefix: netip.MustParsePrefix("192.0.2.10/24")}}
 		prepare(t, dir, store.Identity{ClusterID: secret.ClusterID(), NodeID: store.NewNodeID("lb1"), Name: "lb1", Origin: store.OriginInit}, secret, store.Cache{},
-			&store.Seed{Instances: []state.Instance{{Name: "default", Addresses: twice}}})
+			&store.InitialState{Instances: []state.Instance{{Name: "default", Addresses: twice}}})
 		m, err := openMember(t, dir, freeAddress(t))
 		if err != nil {
 			t.Fatal(err)

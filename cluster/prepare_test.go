@@ -23,7 +23,7 @@ func TestVotesAreOnDiskBeforeTheHandOver(t *testing.T) {
 				to = all[1]
 			}
 			g := leader.Group(state.DefaultGroup)
-			term := g.Standing().Term
+			term := g.Status().Term
 			if err := g.Prepare(context.Background(), to.Self().NodeID); err != nil {
 				t.Logf("prepare: %v", err) // on a busy machine the leader may have lost it
 				return false

@@ -15,10 +15,10 @@ const (
 	askTimes = 3
 )
 
-// Answering probes all members in parallel, for a node that has no leader to ask. It returns which
+// ProbeAll probes all members in parallel, for a node that has no leader to ask. It returns which
 // members replied, by node ID, and whether any of them knows a leader. This node counts as having
 // replied.
-func (n *Node) Answering(ctx context.Context) (out map[string]bool, led bool) {
+func (n *Node) ProbeAll(ctx context.Context) (out map[string]bool, led bool) {
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
 	out = map[string]bool{n.opts.Identity.NodeID: true}
@@ -29,17 +29,17 @@ func (n *Node) Answering(ctx context.Context) (out map[string]bool, led bool) {
 	return out, led
 }
 
-// Hellos probes all other members, with retries, and returns the replies by node ID. The reply of
+// ProbeReplies probes all other members, with retries, and returns the replies by node ID. The reply of
 // whichever node is at a member's address is listed under that member.
-func (n *Node) Hellos(ctx context.Context) map[string]Hello {
+func (n *Node) ProbeReplies(ctx context.Context) map[string]Hello {
 	return n.helloAll(ctx, anyone, func(ctx context.Context, node state.NodeRecord) (Hello, error) {
 		return n.helloOf(ctx, n.port.Book.Where(node.ID, node.Address))
 	}, askTimes)
 }
 
-// Answer probes the members selected by which in parallel, and returns which of them replied, by
+// Probe probes the members selected by which in parallel, and returns which of them replied, by
 // node ID.
-func (n *Node) Answer(ctx context.Context, which func(id string) bool) map[string]bool {
+func (n *Node) Probe(ctx context.Context, which func(id string) bool) map[string]bool {
 	out := make(map[string]bool)
 	for id, h := range n.helloAll(ctx, which, n.helloNode, 1) {
 		out[id] = h.NodeID == id
@@ -53,7 +53,7 @@ func (n *Node) helloAll(ctx context.Context, which func(id string) bool, ask fun
 	out := make(map[string]Hello)
 	var mu sync.Mutex
 	var asked sync.WaitGroup
-	for id, node := range n.Known().Nodes {
+	for id, node := range n.LastKnownState().Nodes {
 		if id == n.opts.Identity.NodeID || !which(id) {
 			continue
 		}

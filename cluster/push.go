@@ -22,7 +22,7 @@ const pathPush = "/peer/health"
 
 // A push is a node's health report for the leader of some groups.
 type push struct {
-	Hint json.RawMessage `json:"hint"`
+	Health json.RawMessage `json:"hint"`
 	// Clock is the sender's wall clock, which orders the push among its relayed reports.
 	Clock time.Time `json:"clock"`
 	// Terms has the groups in which the sender follows the receiver, by ID.
@@ -43,8 +43,8 @@ func (t *reportTable) withPushes(reports []SeenReport) []SeenReport {
 	maps.DeleteFunc(t.pushed, func(_ string, p pushedAt) bool { return now-p.at > reportFresh })
 	for i, r := range reports {
 		if p, ok := t.pushed[r.NodeID]; ok && p.Clock.After(r.Clock) {
-			if age := now - p.at; age < r.Age || !bytes.Equal(p.Hint, r.Hint) { // a stamp leaves the clock as it is
-				reports[i].Hint, reports[i].Age = p.Hint, age
+			if age := now - p.at; age < r.Age || !bytes.Equal(p.Health, r.Health) { // a stamp leaves the clock as it is
+				reports[i].Health, reports[i].Age = p.Health, age
 			}
 		}
 	}
@@ -61,18 +61,18 @@ func (n *Node) handlePush(ctx context.Context, p push) (any, error) {
 	if err := n.believed(ctx); err != nil {
 		return nil, err
 	}
-	if err := checkReport(Report{Hint: p.Hint, Clock: p.Clock}); err != nil {
+	if err := checkReport(Report{Health: p.Health, Clock: p.Clock}); err != nil {
 		return nil, state.Refuse(state.CodeBadRequest, "", "report of node %s: %s", n.nameOf(peer), err)
 	}
 	var early error
 	for id := range p.Terms {
-		if g := n.Group(id); g == nil || !g.Standing().Leading {
+		if g := n.Group(id); g == nil || !g.Status().Leading {
 			early = state.Refuse(state.CodeNotLeader, "", "this node is not the leader of group %.64q", id)
 			break
 		}
 	}
 	n.reports.mu.Lock()
-	n.reports.pushed[peer] = pushedAt{push{Hint: p.Hint, Clock: p.Clock}, n.reports.now()}
+	n.reports.pushed[peer] = pushedAt{push{Health: p.Health, Clock: p.Clock}, n.reports.now()}
 	n.reports.mu.Unlock()
 	n.changed.Notify()
 	return nil, early
@@ -87,7 +87,7 @@ func (n *Node) groupChanged() {
 // pushes returns the present push for each other node that leads a group beside the default one.
 func (n *Node) pushes() map[string]push {
 	n.reports.mu.Lock()
-	hint, clock := n.reports.own.Hint, time.Now()
+	hint, clock := n.reports.own.Health, time.Now()
 	n.reports.mu.Unlock()
 	out := make(map[string]push)
 	for id, o := range n.groups.all() {
@@ -96,18 +96,18 @@ func (n *Node) pushes() map[string]push {
 			continue
 		}
 		if _, ok := out[leader]; !ok {
-			out[leader] = push{Hint: hint, Clock: clock, Terms: make(map[string]uint64)}
+			out[leader] = push{Health: hint, Clock: clock, Terms: make(map[string]uint64)}
 		}
 		out[leader].Terms[id] = o.group.Position().Term
 	}
 	return out
 }
 
-// FlushHint sends this node's health report to the leaders of all groups, and waits for their replies.
+// FlushHealth sends this node's health report to the leaders of all groups, and waits for their replies.
 // A node that is about to stop calls it, because its last report may not have left yet.
-func (n *Node) FlushHint(ctx context.Context) {
+func (n *Node) FlushHealth(ctx context.Context) {
 	n.reports.mu.Lock()
-	last := push{Hint: n.reports.own.Hint, Clock: time.Now().Add(time.Nanosecond)} // newer than a report of this instant
+	last := push{Health: n.reports.own.Health, Clock: time.Now().Add(time.Nanosecond)} // newer than a report of this instant
 	n.reports.mu.Unlock()
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -141,7 +141,7 @@ func (n *Node) keepPushing(ctx context.Context) {
 		relay, _ := n.group.Leader() // it gets each change as a report
 		for id, p := range n.pushes() {
 			t := targets[id]
-			if t.busy || t.pause == 0 && maps.Equal(t.sent.Terms, p.Terms) && (id == relay || bytes.Equal(t.sent.Hint, p.Hint)) {
+			if t.busy || t.pause == 0 && maps.Equal(t.sent.Terms, p.Terms) && (id == relay || bytes.Equal(t.sent.Health, p.Health)) {
 				continue
 			}
 			targets[id] = pushTarget{busy: true}

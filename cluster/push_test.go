@@ -19,27 +19,27 @@ func TestGroupLeaderGetsReportsDirectly(t *testing.T) {
 		testutil.Eventually(t, "the group has its list", func() bool { return listed(all, map[string]string{"a": "192.0.2.1 "}) })
 		id, _ := all[0].State().GroupByName("a")
 		from := leading(all...)
-		from.SetHint(json.RawMessage(`"well"`))
+		from.SetHealth(json.RawMessage(`"well"`))
 		for _, to := range all {
 			if to == from {
 				continue
 			}
 			testutil.Eventually(t, "the group has moved", func() bool {
 				for _, m := range all {
-					if m != to && m.Group(id).Standing().Leading {
+					if m != to && m.Group(id).Status().Leading {
 						t.Logf("transfer: %v", m.Group(id).Transfer(t.Context(), to.Self().NodeID, "test", false))
 					}
 				}
-				return to.Group(id).Standing().Leading
+				return to.Group(id).Status().Leading
 			})
 			for _, hint := range []string{`"well"`, `"failing"`, `"well"`} {
-				from.SetHint(json.RawMessage(hint))
+				from.SetHealth(json.RawMessage(hint))
 				testutil.Eventually(t, "a push of "+hint, func() bool {
-					elected := to.Group(id).Standing().Since
+					elected := to.Group(id).Status().Since
 					to.reports.mu.Lock()
 					defer to.reports.mu.Unlock()
 					p := to.reports.pushed[from.Self().NodeID]
-					return string(p.Hint) == hint && p.at >= elected
+					return string(p.Health) == hint && p.at >= elected
 				})
 			}
 		}
@@ -52,10 +52,10 @@ func TestNewerOfPushedAndRegularReportWins(t *testing.T) {
 		want       string
 	}{{time.Millisecond, 0, "pushed"}, {-time.Millisecond, 0, "relayed"}, {time.Hour, reportFresh + 1, "relayed"}} {
 		clock, table := time.Now(), newReportTable(func() time.Duration { return time.Minute })
-		table.put(SeenReport{Report: Report{NodeID: "a", Hint: json.RawMessage("relayed"), Clock: clock}, Age: time.Second})
-		table.pushed["a"] = pushedAt{push{Hint: json.RawMessage("pushed"), Clock: clock.Add(tt.ahead)}, time.Minute - tt.age}
-		if got := table.withPushes(table.all())[0]; string(got.Hint) != tt.want || (got.Age == 0) != (tt.want == "pushed") {
-			t.Errorf("%+v: %s of age %v", tt, got.Hint, got.Age)
+		table.put(SeenReport{Report: Report{NodeID: "a", Health: json.RawMessage("relayed"), Clock: clock}, Age: time.Second})
+		table.pushed["a"] = pushedAt{push{Health: json.RawMessage("pushed"), Clock: clock.Add(tt.ahead)}, time.Minute - tt.age}
+		if got := table.withPushes(table.all())[0]; string(got.Health) != tt.want || (got.Age == 0) != (tt.want == "pushed") {
+			t.Errorf("%+v: %s of age %v", tt, got.Health, got.Age)
 		}
 	}
 }

@@ -38,7 +38,7 @@ const (
 )
 
 // founds returns the epoch that this node is about to start.
-func (e *epochs) founds() identity.Epoch {
+func (e *epochs) founds() identity.Recovery {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.founding
@@ -48,7 +48,7 @@ func (e *epochs) founds() identity.Epoch {
 func (n *Node) Backup() (*backup.Backup, error) {
 	b := &backup.Backup{ClusterID: n.opts.Identity.ClusterID, Node: n.opts.Identity.Name, Made: time.Now().UTC()}
 	for _, g := range n.all() {
-		l, err := g.Last()
+		l, err := g.LogEnd()
 		switch {
 		case err != nil:
 			return nil, err
@@ -68,46 +68,46 @@ type knownState struct {
 	index uint64
 }
 
-// Known returns the replicated state for display. A node that started without a majority has
-// applied at most a snapshot, because it cannot learn the commit index. Known then returns the state
+// LastKnownState returns the replicated state for display. A node that started without a majority has
+// applied at most a snapshot, because it cannot learn the commit index. LastKnownState then returns the state
 // after its last log entry.
-func (n *Node) Known() *state.State {
+func (n *Node) LastKnownState() *state.State {
 	if n.group.Replayed() {
-		return n.group.Tentative()
+		return n.group.StateToOwn()
 	}
 	n.known.mu.Lock()
 	defer n.known.mu.Unlock()
 	if at := n.group.Position().Index; n.known.state == nil || n.known.index != at {
-		l, err := n.group.Last()
+		l, err := n.group.LogEnd()
 		if err != nil {
-			return n.group.Tentative() // the log's fault is reported elsewhere
+			return n.group.StateToOwn() // the log's fault is reported elsewhere
 		}
 		n.known.state, n.known.index = l.State, at
 	}
 	return n.known.state
 }
 
-// A YieldRequest asks a survivor to leave the current epoch and send its state.
-type YieldRequest struct {
-	Epoch identity.Epoch `json:"epoch"`
+// A yieldRequest asks a survivor to leave the current epoch and send its state.
+type yieldRequest struct {
+	Epoch identity.Recovery `json:"epoch"`
 	store.Invitation
 }
 
-// A Yielded is a survivor's reply to a YieldRequest.
-type Yielded struct {
+// A yielded is a survivor's reply to a yieldRequest.
+type yielded struct {
 	Backup string `json:"backup"` // base64
 }
 
 // handleYield is the survivor's side of a recovery. It records on disk that its epoch is over
 // before it replies, so that it cannot help an old majority that returns meanwhile.
-func (n *Node) handleYield(ctx context.Context, in YieldRequest) (any, error) {
+func (n *Node) handleYield(ctx context.Context, in yieldRequest) (any, error) {
 	peer := port.PeerFromContext(ctx)
-	from, member := n.Known().Nodes[peer]
+	from, member := n.LastKnownState().Nodes[peer]
 	if !member {
 		return nil, state.Refuse(state.CodeNotMember, "", "node %s is not a member", peer)
 	}
 	// A node that was rolled back may ask: the new epoch uses none of its votes, and the newest log.
-	if f := n.holders.Barred(peer, port.BootFromContext(ctx)); f != nil && f.Kind != identity.FindingBack {
+	if f := n.holders.FencedOut(peer, port.BootFromContext(ctx)); f != nil && f.Kind != identity.FindingRolledBack {
 		return nil, state.Refuse(state.CodeIdentity, f.Hint, "node %s does not take part: %s", from.Name, f.Text)
 	}
 	if err := errors.Join(state.CheckAddress(in.Founder), state.CheckOwnID(n.opts.Identity.Name, in.NodeID)); err != nil {
@@ -135,7 +135,7 @@ func (n *Node) handleYield(ctx context.Context, in YieldRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Yielded{base64.StdEncoding.EncodeToString(data)}, nil
+	return yielded{base64.StdEncoding.EncodeToString(data)}, nil
 }
 
 // Recover starts the next recovery generation on this node, together with the survivors whose IDs
@@ -160,12 +160,12 @@ func (n *Node) Recover(ctx context.Context, survivors []string, reason string) (
 	defer func() {
 		if err != nil {
 			e.mu.Lock()
-			e.founding = identity.Epoch{}
+			e.founding = identity.Recovery{}
 			e.mu.Unlock()
 		}
 	}()
 
-	s, id := n.Known(), n.opts.Identity
+	s, id := n.LastKnownState(), n.opts.Identity
 	r := state.Renewal{Epoch: next, At: time.Now().UTC(), Reason: reason, Nodes: []state.NodeRecord{
 		{ID: store.NewNodeID(id.Name), Name: id.Name, Address: n.Advertise(), Witness: id.Witness},
 	}}
@@ -177,7 +177,7 @@ func (n *Node) Recover(ctx context.Context, survivors []string, reason string) (
 	for _, survivor := range survivors {
 		node := s.Nodes[survivor]
 		invited := store.Invitation{NodeID: store.NewNodeID(node.Name), Founder: n.Advertise(), Heartbeat: s.Heartbeat}
-		b, err := n.askToYield(ctx, node, YieldRequest{next, invited})
+		b, err := n.askToYield(ctx, node, yieldRequest{next, invited})
 		if err != nil {
 			return "", fmt.Errorf("%s did not agree to the recovery: %w", node.Name, err)
 		}
@@ -214,10 +214,10 @@ func refuseUnknownMembers(planned *state.State, all []*backup.Backup) error {
 	return nil
 }
 
-func (n *Node) askToYield(ctx context.Context, node state.NodeRecord, in YieldRequest) (*backup.Backup, error) {
+func (n *Node) askToYield(ctx context.Context, node state.NodeRecord, in yieldRequest) (*backup.Backup, error) {
 	ctx, cancel := context.WithTimeout(ctx, yieldWithin)
 	defer cancel()
-	var got Yielded
+	var got yielded
 	if err := n.client.CallNode(ctx, node.ID, node.Address, pathYield, in, &got); err != nil {
 		return nil, err
 	}

@@ -108,7 +108,7 @@ func recovered(t *testing.T, epochs bool) (survivor *member, back []*member, lea
 	testutil.Eventually(t, "it is everywhere", func() bool { return len(survivor.State().Tokens) == 1 })
 	all[0].stop()
 	all[1].stop()
-	testutil.Eventually(t, "no leader is left", func() bool { return survivor.Group(state.DefaultGroup).Standing().LeaderID == "" })
+	testutil.Eventually(t, "no leader is left", func() bool { return survivor.Group(state.DefaultGroup).Status().LeaderID == "" })
 
 	old := survivor.Self().NodeID
 	before, err := survivor.Recover(context.Background(), nil, "lb1 and lb2 are gone")
@@ -170,11 +170,11 @@ func TestOldMajorityDoesNotOwnAfterARecovery(t *testing.T) {
 	survivor, back, leases := recovered(t, true)
 	for _, m := range back {
 		testutil.Eventually(t, m.Self().Name+" finds out", func() bool {
-			f := m.Barred()
-			return f != nil && f.Kind == identity.FindingSucceeded && strings.Contains(f.Hint, "token create --replace")
+			f := m.FencedOut()
+			return f != nil && f.Kind == identity.FindingSuperseded && strings.Contains(f.Hint, "token create --replace")
 		})
 	}
-	testutil.Eventually(t, "the survivor knows that they are back", func() bool { return len(survivor.Returned()) == 2 })
+	testutil.Eventually(t, "the survivor knows that they are back", func() bool { return len(survivor.ReturnedNodes()) == 2 })
 	time.Sleep(2 * time.Second) // ten heartbeat timeouts, in which they would have elected
 	// Also after another start, when nobody is there to tell them.
 	survivor.stop()
@@ -185,7 +185,7 @@ func TestOldMajorityDoesNotOwnAfterARecovery(t *testing.T) {
 			t.Fatal(err)
 		}
 		leases.add(m)
-		if m.Barred() == nil {
+		if m.FencedOut() == nil {
 			t.Errorf("%s has forgotten", m.Self().Name)
 		}
 	}
@@ -260,7 +260,7 @@ func TestRecoverTakesTheNewestLog(t *testing.T) {
 	}
 	leases.add(lb4)
 	testutil.Eventually(t, "no leader is left", func() bool {
-		return lb5.Group(state.DefaultGroup).Standing().LeaderID == "" && lb4.Group(state.DefaultGroup).Standing().LeaderID == ""
+		return lb5.Group(state.DefaultGroup).Status().LeaderID == "" && lb4.Group(state.DefaultGroup).Status().LeaderID == ""
 	})
 
 	// One that is named and silent: nothing has changed, and who has yielded comes back.
@@ -270,8 +270,8 @@ func TestRecoverTakesTheNewestLog(t *testing.T) {
 	}
 	lb5 = reopened(t, lb5)
 	leases.add(lb5)
-	if lb5.Barred() != nil {
-		t.Errorf("lb5: %+v", lb5.Barred())
+	if lb5.FencedOut() != nil {
+		t.Errorf("lb5: %+v", lb5.FencedOut())
 	}
 
 	if _, err := lb4.Recover(context.Background(), []string{lb5.Self().NodeID}, "test"); err != nil {
@@ -280,7 +280,7 @@ func TestRecoverTakesTheNewestLog(t *testing.T) {
 	// The survivor that begins is away for a while: the other one waits, barred.
 	lb4.stop()
 	time.Sleep(time.Second)
-	if f := lb5.Barred(); f == nil || f.Kind != identity.FindingSucceeded || owns(lb5) {
+	if f := lb5.FencedOut(); f == nil || f.Kind != identity.FindingSuperseded || owns(lb5) {
 		t.Errorf("lb5 has yielded: %+v", f)
 	}
 	lb4 = reopened(t, lb4)
@@ -365,15 +365,15 @@ func TestOnlyOneOfTwoConcurrentRecoveriesSurvives(t *testing.T) {
 			t.Fatal(err)
 		}
 		lb2, lb3 = reopened(t, lb2), reopened(t, lb3)
-		testutil.Eventually(t, "one of the two is out", func() bool { return lb2.Barred() != nil || lb3.Barred() != nil })
+		testutil.Eventually(t, "one of the two is out", func() bool { return lb2.FencedOut() != nil || lb3.FencedOut() != nil })
 		out, in := lb2, lb3
-		if lb3.Barred() != nil {
+		if lb3.FencedOut() != nil {
 			out, in = lb3, lb2
 		}
 		testutil.Eventually(t, "the other one owns", func() bool { return owns(in) })
 		time.Sleep(time.Second)
-		if owns(out) || in.Barred() != nil {
-			t.Errorf("owns %v, barred %v", owns(out), in.Barred())
+		if owns(out) || in.FencedOut() != nil {
+			t.Errorf("owns %v, barred %v", owns(out), in.FencedOut())
 		}
 	})
 }
@@ -393,7 +393,7 @@ func TestClusterRecoversFromAnAbandonedGeneration(t *testing.T) {
 	for _, epoch := range []string{"9999999.0123456789abcdef", "x", "1.0123456789abcdef"} {
 		stray.SetEpoch(epoch)
 		for _, m := range all {
-			if m.Barred() != nil {
+			if m.FencedOut() != nil {
 				t.Fatalf("%s is out before there is an epoch %s", m.Self().Name, epoch)
 			}
 			client := port.NewClient(func(ctx context.Context, proto, address string) (net.Conn, error) {
@@ -411,10 +411,10 @@ func TestClusterRecoversFromAnAbandonedGeneration(t *testing.T) {
 		}
 	}
 	for _, m := range all {
-		testutil.Eventually(t, m.Self().Name+" is out", func() bool { return m.Barred() != nil && !owns(m) })
+		testutil.Eventually(t, m.Self().Name+" is out", func() bool { return m.FencedOut() != nil && !owns(m) })
 	}
 	testutil.Eventually(t, "no leader is left", func() bool {
-		return all[1].Group(state.DefaultGroup).Standing().LeaderID == "" && all[2].Group(state.DefaultGroup).Standing().LeaderID == ""
+		return all[1].Group(state.DefaultGroup).Status().LeaderID == "" && all[2].Group(state.DefaultGroup).Status().LeaderID == ""
 	})
 	if _, err := all[0].Recover(context.Background(), []string{all[1].Self().NodeID, all[2].Self().NodeID}, "test"); err != nil {
 		t.Fatal(err)
@@ -455,8 +455,8 @@ func TestSurvivorDoesNotSpreadAGenerationBeforeItStarts(t *testing.T) {
 		conn.Close()
 		return epoch
 	}
-	next := identity.Epoch{}.Next()
-	if !lb1.succeeded(store.Successor{Epoch: next, From: "lb2-00000000", Invited: &store.Invitation{NodeID: "lb1-00000002", Founder: "127.0.0.1:1"}}) || lb1.Barred() == nil {
+	next := identity.Recovery{}.Next()
+	if !lb1.succeeded(store.Successor{Epoch: next, From: "lb2-00000000", Invited: &store.Invitation{NodeID: "lb1-00000002", Founder: "127.0.0.1:1"}}) || lb1.FencedOut() == nil {
 		t.Fatal("it has not yielded")
 	}
 	if got := tells(); got != "" {
@@ -483,7 +483,7 @@ func TestRecoveryIsRepeatedWhenItsFirstNodeDies(t *testing.T) {
 			m.stop()
 		}
 		testutil.Eventually(t, "no leader is left", func() bool {
-			return lb2.Group(state.DefaultGroup).Standing().LeaderID == "" && lb3.Group(state.DefaultGroup).Standing().LeaderID == ""
+			return lb2.Group(state.DefaultGroup).Status().LeaderID == "" && lb3.Group(state.DefaultGroup).Status().LeaderID == ""
 		})
 		if _, err := lb2.Recover(context.Background(), []string{lb3.Self().NodeID}, "three are gone"); err != nil {
 			t.Fatal(err)
@@ -497,10 +497,10 @@ func TestRecoveryIsRepeatedWhenItsFirstNodeDies(t *testing.T) {
 		testutil.Eventually(t, "lb3 owns", func() bool { return owns(lb3) })
 		lb2 = reopened(t, lb2)
 		leases.add(lb2)
-		testutil.Eventually(t, "lb2 is out", func() bool { f := lb2.Barred(); return f != nil && f.Kind == identity.FindingSucceeded })
+		testutil.Eventually(t, "lb2 is out", func() bool { f := lb2.FencedOut(); return f != nil && f.Kind == identity.FindingSuperseded })
 		time.Sleep(time.Second)
-		if own, _ := lb3.Epoch(); own.Number != 2 || lb3.Barred() != nil || leases.seen() != "" {
-			t.Errorf("epoch %v, barred %v, two leases at once: %q", own, lb3.Barred(), leases.seen())
+		if own, _ := lb3.Epoch(); own.Number != 2 || lb3.FencedOut() != nil || leases.seen() != "" {
+			t.Errorf("epoch %v, barred %v, two leases at once: %q", own, lb3.FencedOut(), leases.seen())
 		}
 	})
 }

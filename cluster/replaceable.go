@@ -40,7 +40,7 @@ func (n *Node) replaceable(g *group.Group) bool {
 	self, voters, reports := n.opts.Identity.NodeID, g.Voters(), n.Reports()
 	s := succession{voters: len(voters), eligible: voters, pair: n.opts.Pair.Status()}
 	for _, id := range voters {
-		ago, heard := g.Contact(id)
+		ago, heard := g.LastAck(id)
 		replies := heard && ago <= n.State().Heartbeat.Promise()
 		writes := slices.ContainsFunc(reports, func(r SeenReport) bool { return r.NodeID == id && r.Disk.Fault == "" })
 		if id != self && replies && writes {

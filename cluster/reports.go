@@ -73,7 +73,7 @@ func (t *reportTable) put(r SeenReport) bool {
 	}
 	t.seen[r.NodeID] = seenAt{r, at}
 	caughtUp := r.Applied > old.report.Applied+reportLag
-	hasNews := !bytes.Equal(old.report.Hint, r.Hint) || old.report.Address != r.Address || old.report.Leaving != r.Leaving
+	hasNews := !bytes.Equal(old.report.Health, r.Health) || old.report.Address != r.Address || old.report.Leaving != r.Leaving
 	return !ok || caughtUp || hasNews
 }
 
@@ -105,11 +105,11 @@ func (t *reportTable) keepOnly(nodes map[string]state.NodeRecord) {
 	maps.DeleteFunc(t.seen, func(id string, _ seenAt) bool { _, ok := nodes[id]; return !ok })
 }
 
-// SetHint replaces this node's health report, and sends it at once if it has changed.
-func (n *Node) SetHint(hint json.RawMessage) {
+// SetHealth replaces this node's health report, and sends it at once if it has changed.
+func (n *Node) SetHealth(hint json.RawMessage) {
 	n.reports.mu.Lock()
-	same := bytes.Equal(n.reports.own.Hint, hint)
-	n.reports.own.Hint = hint
+	same := bytes.Equal(n.reports.own.Health, hint)
+	n.reports.own.Health = hint
 	n.reports.mu.Unlock()
 	if !same {
 		n.wake()
@@ -129,7 +129,7 @@ func (t *reportTable) withOwnHint(reports []SeenReport) []SeenReport {
 	defer t.mu.Unlock()
 	for i, r := range reports {
 		if r.NodeID == t.own.NodeID {
-			reports[i].Hint = t.own.Hint
+			reports[i].Health = t.own.Health
 		}
 	}
 	return reports
@@ -218,7 +218,7 @@ func (n *Node) reportWhile(ctx context.Context, known string) (heard bool) {
 // failed, or the leader was just elected and does not accept reports yet. The report must then be
 // retried soon, or that leader would decide by old reports.
 func (n *Node) report(ctx context.Context) (heard bool) {
-	applied, leading := n.persisted.reported.Load(), n.group.Standing().Leading
+	applied, leading := n.persisted.reported.Load(), n.group.Status().Leading
 	disk, unheard, auto := n.DiskHealth(), n.findUnheard(), n.updateAutoHeartbeat()
 	var wanted time.Duration
 	if n.opts.WantedHeartbeat != nil {
@@ -274,7 +274,7 @@ func (n *Node) sendReport(ctx context.Context, own Report, id, address string) (
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	var got ReportAnswer
+	var got reportAnswer
 	if err := n.callLeader(ctx, id, address, pathReport, own, &got); err != nil {
 		n.log.Debug("cannot report to the leader", "leader", address, "error", err)
 		n.notBelieved(err)
@@ -320,7 +320,7 @@ func (n *Node) handleReport(ctx context.Context, r Report) (any, error) {
 	if peer := port.PeerFromContext(ctx); peer != r.NodeID {
 		return nil, state.Refuse(state.CodeBadRequest, "", "node %s sent a report in the name of node %s", peer, r.NodeID)
 	}
-	if !n.group.Standing().Leading {
+	if !n.group.Status().Leading {
 		return nil, state.Refuse(state.CodeNotLeader, "", "this node is not the leader")
 	}
 	s := n.State()
@@ -343,7 +343,7 @@ func (n *Node) handleReport(ctx context.Context, r Report) (any, error) {
 		n.changed.Notify()
 	}
 	n.reconcileSoon()
-	return ReportAnswer{Reports: boundHints(n.reports.all())}, nil
+	return reportAnswer{Reports: boundHints(n.reports.all())}, nil
 }
 
 const (
@@ -360,11 +360,11 @@ func checkReport(r Report) error {
 	// Go can parse times that it cannot encode, and the report goes into the reply to every member.
 	_, badClock := r.Clock.MarshalJSON()
 	switch {
-	case len(r.Hint) > maxHint:
-		return fmt.Errorf("a health report of %d bytes; the limit is %d", len(r.Hint), maxHint)
+	case len(r.Health) > maxHint:
+		return fmt.Errorf("a health report of %d bytes; the limit is %d", len(r.Health), maxHint)
 	case r.MinHeartbeat < 0 || r.MinHeartbeat > state.MaxHeartbeat:
 		return fmt.Errorf("min_heartbeat %s: must be 0 to %gs", r.MinHeartbeat, state.MaxHeartbeat.Seconds())
-	case r.Applied > identity.MaxTerm || r.StateIndex > identity.MaxTerm || !r.At.Sane() || !r.Run.Start.Sane() || r.Run.Claim > identity.MaxTerm:
+	case r.Applied > identity.MaxTerm || r.StateIndex > identity.MaxTerm || !r.At.Sane() || !r.Run.Start.Sane() || r.Run.Generation > identity.MaxTerm:
 		return errors.New("a log entry or term is out of range")
 	case len(r.StateHash) > 64 || len(r.Run.Boot) > 64 || len(r.Secret) > 64:
 		return errors.New("a hash is too long")
@@ -384,14 +384,14 @@ func boundHints(reports []SeenReport) []SeenReport {
 	for {
 		sum, largest := 0, -1
 		for i, r := range reports {
-			sum += len(r.Hint)
-			if largest < 0 || len(r.Hint) > len(reports[largest].Hint) {
+			sum += len(r.Health)
+			if largest < 0 || len(r.Health) > len(reports[largest].Health) {
 				largest = i
 			}
 		}
 		if sum <= maxHints {
 			return reports
 		}
-		reports[largest].Hint = nil
+		reports[largest].Health = nil
 	}
 }

@@ -24,12 +24,12 @@ func TestInvalidMemberReportIsRefused(t *testing.T) {
 		{"guard lifetime", func(r *Report) { r.MinHeartbeat = 6667 * time.Millisecond }, ""},
 		{"a year", func(r *Report) { r.MinHeartbeat = 365 * 24 * time.Hour }, "min_heartbeat"},
 		{"negative", func(r *Report) { r.MinHeartbeat = -1 }, "min_heartbeat"},
-		{"4 MB of hint", func(r *Report) { r.Hint = json.RawMessage(strings.Repeat(" ", 4<<20)) }, "health report of 4194304 bytes"},
+		{"4 MB of hint", func(r *Report) { r.Health = json.RawMessage(strings.Repeat(" ", 4<<20)) }, "health report of 4194304 bytes"},
 		{"last entry", func(r *Report) { r.Applied = 1<<64 - 1 }, "entry"},
 		{"no port", func(r *Report) { r.Address = "lb1" }, "HOST:PORT"},
 		{"a line in the address", func(r *Report) { r.Address = "lb1\nx:7" }, "address"},
 	} {
-		r := Report{NodeID: "a", Address: "10.0.0.1:7355", Run: identity.Run{Boot: identity.NewBoot()}}
+		r := Report{NodeID: "a", Address: "10.0.0.1:7355", Run: identity.Incarnation{Boot: identity.NewBoot()}}
 		tt.change(&r)
 		err := checkReport(r)
 		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
@@ -42,10 +42,10 @@ func TestInvalidMemberReportIsRefused(t *testing.T) {
 func TestReplyWithLargeHealthReportsStaysWithinTheLimit(t *testing.T) {
 	var reports []SeenReport
 	for range 20 {
-		reports = append(reports, SeenReport{Report: Report{Hint: json.RawMessage(`"` + strings.Repeat("x", maxHint-2) + `"`)}})
+		reports = append(reports, SeenReport{Report: Report{Health: json.RawMessage(`"` + strings.Repeat("x", maxHint-2) + `"`)}})
 	}
-	reports = append(reports, SeenReport{Report: Report{NodeID: "small", Hint: json.RawMessage(`"y"`)}})
-	b, err := json.Marshal(ReportAnswer{Reports: boundHints(reports)})
+	reports = append(reports, SeenReport{Report: Report{NodeID: "small", Health: json.RawMessage(`"y"`)}})
+	b, err := json.Marshal(reportAnswer{Reports: boundHints(reports)})
 	if err != nil || len(b) > port.MaxBody/2 || !strings.Contains(string(b), `"y"`) {
 		t.Errorf("answer of %d bytes: %v", len(b), err)
 	}

@@ -111,14 +111,14 @@ func (n *Node) keepConfirmingPauses(ctx context.Context) {
 		case <-n.pauses.reread:
 		case <-changed: // a node that joins has heartbeats before it knows the members
 			changed = n.Changed()
-			if len(n.Known().Nodes) == members {
+			if len(n.LastKnownState().Nodes) == members {
 				continue
 			}
 		case <-time.After(wait.UntilAligned(rereadEvery)):
 		case <-ctx.Done():
 			return
 		}
-		nodes := n.Known().Nodes
+		nodes := n.LastKnownState().Nodes
 		members = len(nodes)
 		var asking sync.WaitGroup
 		for id, node := range nodes {

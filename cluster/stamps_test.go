@@ -83,7 +83,7 @@ func TestReportIsSentOnlyWhenItChanges(t *testing.T) {
 		"just after a start": {after: time.Second, sends: true},
 		"a minute later":     {after: resendEvery, sends: true},
 		"no datagrams":       {after: 10 * time.Second, outOfStep: true, sends: true},
-		"a check fails":      {after: 10 * time.Second, change: func(r *Report) { r.Hint = json.RawMessage("1") }, sends: true},
+		"a check fails":      {after: 10 * time.Second, change: func(r *Report) { r.Health = json.RawMessage("1") }, sends: true},
 		"the clock jumps":    {after: 10 * time.Second, change: func(r *Report) { r.Clock = r.Clock.Add(-time.Second) }, sends: true},
 		"another fast sync":  {after: 10 * time.Second, change: func(r *Report) { r.Disk.Sync *= 2 }},
 		"a slow sync":        {after: 10 * time.Second, change: func(r *Report) { r.Disk.Sync = store.SlowSync }, sends: true},
@@ -121,6 +121,6 @@ func TestIdleReportsTravelAsStamps(t *testing.T) {
 		}
 	}
 	testutil.Eventually(t, "old reports are fresh", everywhere(func(r SeenReport) bool { return time.Since(r.Clock) > reportFresh && r.Age < reportFresh }))
-	all[1].SetHint(json.RawMessage(`"failing"`))
-	testutil.Eventually(t, "the change has arrived", everywhere(func(r SeenReport) bool { return r.NodeID != all[1].Self().NodeID || string(r.Hint) == `"failing"` }))
+	all[1].SetHealth(json.RawMessage(`"failing"`))
+	testutil.Eventually(t, "the change has arrived", everywhere(func(r SeenReport) bool { return r.NodeID != all[1].Self().NodeID || string(r.Health) == `"failing"` }))
 }

@@ -41,7 +41,7 @@ func (n *Node) askStrangers(ctx context.Context) {
 			h, err := n.helloOf(ctx, address)
 			epoch, _ := n.Epoch()
 			answersInOurEpoch := err == nil && h.Epoch == epoch
-			second := answersInOurEpoch && !n.Removed() && inOtherCluster(h, n.Known())
+			second := answersInOurEpoch && !n.Removed() && inOtherCluster(h, n.LastKnownState())
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if s.at[address] = &h; !second {
@@ -62,8 +62,8 @@ func inOtherCluster(h Hello, s *state.State) bool {
 	return s.Founded() && h.LeaderID != "" && !slices.ContainsFunc(ids, known)
 }
 
-// Strangers returns the nodes of other clusters with this cluster's secret that it has met, by address.
-func (n *Node) Strangers() map[string]Hello {
+// OtherClusters returns the nodes of other clusters with this cluster's secret that it has met, by address.
+func (n *Node) OtherClusters() map[string]Hello {
 	n.strangers.mu.Lock()
 	defer n.strangers.mu.Unlock()
 	found := make(map[string]Hello)

@@ -22,7 +22,7 @@ func (n *Node) tokenOf(id string) (state.TokenRecord, bool) {
 // succeedPeer takes the third vote if a join replaces this node's silent peer. A node that joins by
 // itself has no operator's word for that, and must have the peer's address.
 func (n *Node) succeedPeer(ctx context.Context, req JoinRequest, trusted bool) (done func(), err error) {
-	status, s := n.opts.Pair.Status(), n.Known()
+	status, s := n.opts.Pair.Status(), n.LastKnownState()
 	old := s.Nodes[status.PeerID]
 	if !status.Guessing() || !req.Replace || old.Name != req.Name || old.ID == req.NodeID || trusted && old.Address != req.Address {
 		return func() {}, nil

@@ -83,7 +83,7 @@ func (n *Node) TryExternal(ctx context.Context, e *pki.External) error {
 	defer cancel()
 	var refusal atomic.Pointer[state.Refusal]
 	var asked sync.WaitGroup
-	for id, node := range n.Known().Nodes {
+	for id, node := range n.LastKnownState().Nodes {
 		if id == n.opts.Identity.NodeID {
 			continue
 		}
@@ -206,8 +206,8 @@ func (n *Node) authorize(proto, nodeID string) error {
 	if proto == pki.ProtoAPI || proto == pki.ProtoJoin {
 		return nil
 	}
-	heard, _, _ := n.group.Holder()
-	return mayLead(n.State(), nodeID, n.group.Standing(), heard)
+	heard, _, _ := n.group.LastLeader()
+	return mayLead(n.State(), nodeID, n.group.Status(), heard)
 }
 
 // mayLead decides whether a node may open a Raft connection. An unknown node may have joined and
@@ -218,7 +218,7 @@ func (n *Node) authorize(proto, nodeID string) error {
 //
 // heard is the sender of the last heartbeat or beat. Its beats keep Raft from timing out the
 // previous leader, so it must be accepted while Raft still names that one.
-func mayLead(s *state.State, nodeID string, here group.Standing, heard string) error {
+func mayLead(s *state.State, nodeID string, here group.Status, heard string) error {
 	if _, ok := s.Nodes[nodeID]; ok || !s.Founded() {
 		return nil
 	}

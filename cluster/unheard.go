@@ -60,7 +60,7 @@ func (n *Node) findUnheard() []Unheard {
 // silentIn returns an ownership group that this node leads without a member's replies, or "".
 func (n *Node) silentIn(s *state.State, nodeID string) string {
 	for _, g := range n.all()[1:] {
-		if ago, ok := g.Contact(nodeID); (!ok || ago > max(s.Heartbeat.Promise(), reportInterval)) && g.Standing().Leading {
+		if ago, ok := g.LastAck(nodeID); (!ok || ago > max(s.Heartbeat.Promise(), reportInterval)) && g.Status().Leading {
 			return g.Name()
 		}
 	}

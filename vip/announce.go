@@ -49,7 +49,7 @@ func (k *Keeper) scheduleEcho(e *entry, i int) {
 	e.announce.echo.index, e.announce.echo.at = i, 0
 	if i < 0 {
 		e.announce.echo.at = e.announce.echo.from + reclaims[len(reclaims)+i]
-	} else if i < len(echoes) && k.cfg.Hearing != nil && !k.cfg.Hearing.Heard(e.kernel.at.link) {
+	} else if i < len(echoes) && k.cfg.Traffic != nil && !k.cfg.Traffic.Heard(e.kernel.at.link) {
 		e.announce.echo.at = e.announce.echo.from + echoes[i]
 	}
 }

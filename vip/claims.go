@@ -12,10 +12,10 @@ import (
 	"github.com/raftvip/raftvip/internal/sys/neighbor"
 )
 
-// A Claim is evidence of a possible address conflict: a frame in which a machine asserts that it
+// A Conflict is evidence of a possible address conflict: a frame in which a machine asserts that it
 // has an address. That is an ARP packet with the address as sender (RFC 5227 1.1), or a neighbour
 // advertisement for it. A probe for the address is not a claim.
-type Claim struct {
+type Conflict struct {
 	Addr netip.Addr
 	// MAC is the hardware address that the frame asks the neighbours to use.
 	MAC net.HardwareAddr
@@ -24,18 +24,18 @@ type Claim struct {
 }
 
 // arpClaim returns the claim in an ARP packet.
-func arpClaim(b []byte) (c Claim, ok bool) {
+func arpClaim(b []byte) (c Conflict, ok bool) {
 	var p arp.Packet
 	if p.UnmarshalBinary(b) != nil || !neighbor.IsEthernetARP(p) || !p.SenderIP.Is4() || p.SenderIP.IsUnspecified() {
 		return c, false
 	}
-	return Claim{Addr: p.SenderIP, MAC: slices.Clone(p.SenderHardwareAddr)}, true
+	return Conflict{Addr: p.SenderIP, MAC: slices.Clone(p.SenderHardwareAddr)}, true
 }
 
 // naClaim returns the claim in an ICMPv6 message that arrived with the given hop limit. It ignores
 // an advertisement without a link-layer address option. An ICMPv6 socket does not see the frame's
 // source, and such an advertisement does not replace a cached address (RFC 4861 7.2.5).
-func naClaim(icmp []byte, hopLimit int) (c Claim, ok bool) {
+func naClaim(icmp []byte, hopLimit int) (c Conflict, ok bool) {
 	if hopLimit != neighbor.HopLimit || len(icmp) < 2 || icmp[1] != 0 {
 		return c, false
 	}
@@ -49,7 +49,7 @@ func naClaim(icmp []byte, hopLimit int) (c Claim, ok bool) {
 	}
 	for _, opt := range na.Options {
 		if lla, ok := opt.(*ndp.LinkLayerAddress); ok && lla.Direction == ndp.Target && len(lla.Addr) == 6 {
-			return Claim{Addr: na.TargetAddress.WithZone(""), MAC: slices.Clone(lla.Addr)}, true
+			return Conflict{Addr: na.TargetAddress.WithZone(""), MAC: slices.Clone(lla.Addr)}, true
 		}
 	}
 	return c, false

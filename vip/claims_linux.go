@@ -35,12 +35,12 @@ const (
 	claimReopen = 5 * time.Second
 )
 
-// A ClaimListener detects address conflicts in its network namespace. It uses one socket for ARP
+// A ConflictListener detects address conflicts in its network namespace. It uses one socket for ARP
 // and one for neighbour discovery. Neither is bound to a link, so links may come and go. Ordinary
 // packets never reach these sockets.
-type ClaimListener struct {
+type ConflictListener struct {
 	log  *slog.Logger
-	sink func(Claim)
+	sink func(Conflict)
 
 	mu    sync.Mutex
 	addrs map[netip.Addr]bool
@@ -48,15 +48,15 @@ type ClaimListener struct {
 	nd    *ipv6.PacketConn // nil while closed
 }
 
-// NewClaimListener returns a listener that watches no address yet. Two goroutines call sink for
+// NewConflictListener returns a listener that watches no address yet. Two goroutines call sink for
 // every claim of a watched address, including this node's own claims. logger may be nil.
-func NewClaimListener(logger *slog.Logger, sink func(Claim)) *ClaimListener {
+func NewConflictListener(logger *slog.Logger, sink func(Conflict)) *ConflictListener {
 	logger = cmp.Or(logger, slog.New(slog.DiscardHandler))
-	return &ClaimListener{log: logger, sink: sink}
+	return &ConflictListener{log: logger, sink: sink}
 }
 
 // Listen replaces the set of watched addresses. It makes a few system calls and does not block.
-func (l *ClaimListener) Listen(addrs []netip.Addr) {
+func (l *ConflictListener) Listen(addrs []netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.addrs = make(map[netip.Addr]bool, len(addrs))
@@ -67,7 +67,7 @@ func (l *ClaimListener) Listen(addrs []netip.Addr) {
 }
 
 // filter updates the kernel's socket filters. It is called with mu held.
-func (l *ClaimListener) filter() {
+func (l *ConflictListener) filter() {
 	list, six := make([]netip.Addr, 0, len(l.addrs)), false
 	for a := range l.addrs {
 		list = append(list, a)
@@ -91,14 +91,14 @@ func (l *ClaimListener) filter() {
 	}
 }
 
-func (l *ClaimListener) wants(a netip.Addr) bool {
+func (l *ConflictListener) wants(a netip.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.addrs[a]
 }
 
 // Run listens until ctx ends. It retries sockets that cannot be opened.
-func (l *ClaimListener) Run(ctx context.Context) error {
+func (l *ConflictListener) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { l.keepReading(ctx, "ARP", l.readARP) })
 	wg.Go(func() { l.keepReading(ctx, "neighbour advertisements", l.readND) })
@@ -106,7 +106,7 @@ func (l *ClaimListener) Run(ctx context.Context) error {
 	return nil
 }
 
-func (l *ClaimListener) keepReading(ctx context.Context, what string, read func(context.Context) error) {
+func (l *ConflictListener) keepReading(ctx context.Context, what string, read func(context.Context) error) {
 	for told := ""; ctx.Err() == nil; {
 		err := read(ctx)
 		if ctx.Err() != nil {
@@ -124,7 +124,7 @@ func (l *ClaimListener) keepReading(ctx context.Context, what string, read func(
 }
 
 // readARP reads ARP until ctx ends or an error occurs, which it returns.
-func (l *ClaimListener) readARP(ctx context.Context) error {
+func (l *ConflictListener) readARP(ctx context.Context) error {
 	// Nothing is passed before the filter is set.
 	conn, err := packetsock.Open(0, int(ethernet.EtherTypeARP), bpf.RetConstant{Val: 0})
 	if err != nil {
@@ -191,7 +191,7 @@ func receive(raw syscall.RawConn, buf []byte) (n, link int, err error) {
 
 // readND reads neighbour advertisements until ctx ends or an error occurs, which it returns. It
 // uses an ICMPv6 socket, because a packet socket would inspect every IPv6 packet of the machine.
-func (l *ClaimListener) readND(ctx context.Context) error {
+func (l *ConflictListener) readND(ctx context.Context) error {
 	conn, err := net.ListenPacket("ip6:ipv6-icmp", "::")
 	if err != nil {
 		return fmt.Errorf("open ICMPv6 socket: %w", err)
@@ -237,7 +237,7 @@ func (l *ClaimListener) readND(ctx context.Context) error {
 	}
 }
 
-func (l *ClaimListener) pass(c Claim) {
+func (l *ConflictListener) pass(c Conflict) {
 	if l.wants(c.Addr) {
 		l.sink(c)
 	}

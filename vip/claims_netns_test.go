@@ -19,8 +19,8 @@ import (
 func TestNetnsAddressConflictsAreDetected(t *testing.T) {
 	l := newLab(t)
 	var mu sync.Mutex
-	var heard []vip.Claim
-	c := vip.NewClaimListener(nil, func(c vip.Claim) {
+	var heard []vip.Conflict
+	c := vip.NewConflictListener(nil, func(c vip.Conflict) {
 		mu.Lock()
 		defer mu.Unlock()
 		heard = append(heard, c)
@@ -74,8 +74,8 @@ func TestNetnsAddressConflictsAreDetected(t *testing.T) {
 			time.Sleep(20 * time.Millisecond)
 			mu.Lock()
 			defer mu.Unlock()
-			return slices.ContainsFunc(heard, func(c vip.Claim) bool { return c.Addr.Is4() }) &&
-				slices.ContainsFunc(heard, func(c vip.Claim) bool { return c.Addr.Is6() })
+			return slices.ContainsFunc(heard, func(c vip.Conflict) bool { return c.Addr.Is4() }) &&
+				slices.ContainsFunc(heard, func(c vip.Conflict) bool { return c.Addr.Is6() })
 		})
 		mu.Lock()
 		for _, c := range heard {

@@ -31,7 +31,7 @@ func TestAddressConflictsAreRecognizedInFrames(t *testing.T) {
 		{name: "NA without a hardware address", frame: frame(neighbor.ICMP6Frame(testMAC, v6, netip.IPv6LinkLocalAllNodes(), &ndp.NeighborAdvertisement{TargetAddress: v6})), hops: 255},
 		{name: "NS", frame: frame(neighbor.DADSolicit(testMAC, v6)), hops: 255},
 	} {
-		var c Claim
+		var c Conflict
 		var ok bool
 		if tt.hops > 0 {
 			c, ok = naClaim(icmp(tt.frame), tt.hops)

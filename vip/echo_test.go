@@ -16,8 +16,8 @@ import (
 // intervals; when something is heard at last everything is announced anew.
 func TestAnnouncementsRepeatUntilTheLinkHasTraffic(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
-		hearer := &viptest.Hearer{}
-		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Hearing = hearer })
+		hearer := &viptest.TrafficWatcher{}
+		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Traffic = hearer })
 		const eth0 = 2
 		// Read before any event, as the keeper may announce before seconds is called.
 		last := b.h.Status().Announced4
@@ -62,8 +62,8 @@ func TestAnnouncementsRepeatUntilTheLinkHasTraffic(t *testing.T) {
 // TestRepeatedAnnouncementsAreBounded: what a thousand addresses send on a silent link.
 func TestRepeatedAnnouncementsAreBounded(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
-		hearer := &viptest.Hearer{}
-		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Hearing = hearer })
+		hearer := &viptest.TrafficWatcher{}
+		b := newBench(t, func(_ *bench, c *vip.KeeperConfig) { c.Traffic = hearer })
 		var addrs []string
 		for i := range 1000 {
 			addrs = append(addrs, fmt.Sprintf("10.0.%d.%d/32", 1+i/200, 1+i%200))

@@ -15,10 +15,10 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// A Hearer detects link traffic: it reports whether a frame of another machine has arrived since a
+// A TrafficWatcher detects link traffic: it reports whether a frame of another machine has arrived since a
 // link last started running. A switch port that is not forwarding yet (up to 30 s with spanning
 // tree) drops announcements, and no traffic arrives on it.
-type Hearer interface {
+type TrafficWatcher interface {
 	// Heard reports whether traffic has arrived on the link. It is true for an unwatched link.
 	Heard(link int) bool
 	// Forget records that the link has just started running. It must not block.
@@ -31,9 +31,9 @@ type Hearer interface {
 // normal. It is longer than spanning tree takes with default settings.
 const Settle = 40 * time.Second
 
-// Hearing is link traffic detection for this network namespace; it implements Hearer. It listens on
+// TrafficWatch is link traffic detection for this network namespace; it implements TrafficWatcher. It listens on
 // the links given to Follow, each only until traffic arrives.
-type Hearing struct {
+type TrafficWatch struct {
 	log    *slog.Logger
 	now    func() time.Duration
 	listen func(ctx context.Context, l Link, ask netip.Addr) error
@@ -45,7 +45,7 @@ type Hearing struct {
 	change    chan struct{}
 }
 
-var _ Hearer = (*Hearing)(nil)
+var _ TrafficWatcher = (*TrafficWatch)(nil)
 
 type heardLink struct {
 	Link
@@ -54,16 +54,16 @@ type heardLink struct {
 	stop  context.CancelFunc // stops the listener; nil if there is none
 }
 
-// NewHearing returns a Hearing that follows no link. log may be nil.
-func NewHearing(log *slog.Logger) *Hearing {
+// NewTrafficWatch returns a TrafficWatch that follows no link. log may be nil.
+func NewTrafficWatch(log *slog.Logger) *TrafficWatch {
 	log = cmp.Or(log, slog.New(slog.DiscardHandler))
-	return &Hearing{log: log, now: boottime.Now, listen: listenOnce, links: map[int]*heardLink{}, change: make(chan struct{}, 1)}
+	return &TrafficWatch{log: log, now: boottime.Now, listen: listenOnce, links: map[int]*heardLink{}, change: make(chan struct{}, 1)}
 }
 
 // Follow sets the links to listen on, by name. Each has an address to probe for, so that the
 // address's owner replies even on a quiet network. An invalid address means no probes. Follow never
 // blocks.
-func (h *Hearing) Follow(ask map[string]netip.Addr) {
+func (h *TrafficWatch) Follow(ask map[string]netip.Addr) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ask = ask
@@ -71,12 +71,12 @@ func (h *Hearing) Follow(ask map[string]netip.Addr) {
 }
 
 // wake is called with mu held.
-func (h *Hearing) wake() {
+func (h *TrafficWatch) wake() {
 	wait.Notify(h.change)
 }
 
-// Heard implements Hearer.
-func (h *Hearing) Heard(link int) bool {
+// Heard implements TrafficWatcher.
+func (h *TrafficWatch) Heard(link int) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	l := h.links[link]
@@ -84,13 +84,13 @@ func (h *Hearing) Heard(link int) bool {
 }
 
 // follows is called with mu held.
-func (h *Hearing) follows(l *heardLink) bool {
+func (h *TrafficWatch) follows(l *heardLink) bool {
 	_, ok := h.ask[l.Name]
 	return ok && l.announceable()
 }
 
-// Forget implements Hearer.
-func (h *Hearing) Forget(link int) {
+// Forget implements TrafficWatcher.
+func (h *TrafficWatch) Forget(link int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if l := h.links[link]; l != nil {
@@ -99,8 +99,8 @@ func (h *Hearing) Forget(link int) {
 	}
 }
 
-// Tell implements Hearer.
-func (h *Hearing) Tell(f func(int)) {
+// Tell implements TrafficWatcher.
+func (h *TrafficWatch) Tell(f func(int)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.callbacks = append(h.callbacks, f)
@@ -109,7 +109,7 @@ func (h *Hearing) Tell(f func(int)) {
 // Settling describes the probed links that started running less than Settle ago and have no traffic
 // yet, or returns "". A link that is not running counts too, because the caller may already know
 // that it has come up.
-func (h *Hearing) Settling() string {
+func (h *TrafficWatch) Settling() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	settled := map[string]bool{}
@@ -132,7 +132,7 @@ func (h *Hearing) Settling() string {
 }
 
 // Run listens until ctx ends.
-func (h *Hearing) Run(ctx context.Context, host Host) error {
+func (h *TrafficWatch) Run(ctx context.Context, host Host) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var all sync.WaitGroup
@@ -173,7 +173,7 @@ func (h *Hearing) Run(ctx context.Context, host Host) error {
 }
 
 // observe applies one kernel event.
-func (h *Hearing) observe(ev Event) {
+func (h *TrafficWatch) observe(ev Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch ev.Kind {
@@ -199,7 +199,7 @@ func (h *Hearing) observe(ev Event) {
 }
 
 // drop is called with mu held.
-func (h *Hearing) drop(l *heardLink) {
+func (h *TrafficWatch) drop(l *heardLink) {
 	if l.stop != nil {
 		l.stop()
 	}
@@ -207,7 +207,7 @@ func (h *Hearing) drop(l *heardLink) {
 }
 
 // set is called with mu held.
-func (h *Hearing) set(n Link) {
+func (h *TrafficWatch) set(n Link) {
 	l := h.links[n.Index]
 	if l == nil {
 		l = &heardLink{since: h.now()}
@@ -224,7 +224,7 @@ func (h *Hearing) set(n Link) {
 }
 
 // hear listens on one link until traffic arrives or ctx ends.
-func (h *Hearing) hear(ctx context.Context, link Link, ask netip.Addr) {
+func (h *TrafficWatch) hear(ctx context.Context, link Link, ask netip.Addr) {
 	for told := false; ; {
 		err := h.listen(ctx, link, ask)
 		if ctx.Err() != nil {

@@ -77,7 +77,7 @@ func TestLinkTrafficIsDetected(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		a := &air{listening: map[int]chan struct{}{}}
 		start := time.Now()
-		h := NewHearing(nil)
+		h := NewTrafficWatch(nil)
 		h.listen, h.now = a.listen, func() time.Duration { return time.Since(start) }
 		var told []int
 		h.Tell(func(link int) { told = append(told, link) })

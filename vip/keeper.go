@@ -53,14 +53,14 @@ type KeeperConfig struct {
 	// Journal is shared by all Keepers of a Host, and may be nil. It records the addresses that
 	// the kernel may not mark.
 	Journal *Journal
-	// Hearing reports which links forward traffic. Nil means that all do.
-	Hearing Hearer
+	// Traffic reports which links forward traffic. Nil means that all do.
+	Traffic TrafficWatcher
 	// Lifetime is the valid lifetime of the addresses, in whole seconds; 0 means unlimited. It is
 	// refreshed at a third of that interval while the gate is valid.
 	Lifetime time.Duration
-	// ReleaseWithin limits how long Run keeps trying to delete addresses after its context has
+	// releaseWithin limits how long Run keeps trying to delete addresses after its context has
 	// ended. The default is 5 s.
-	ReleaseWithin time.Duration
+	releaseWithin time.Duration
 	// Unguarded returns why the guard cannot, or must not, silence a foreign copy of addr on the
 	// named link, or "" if it can. It must not block. If it is nil, foreign copies are never
 	// silenced.
@@ -126,8 +126,8 @@ func NewKeeper(cfg KeeperConfig) *Keeper {
 		cfg.Now = boottime.Now
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	if cfg.ReleaseWithin <= 0 {
-		cfg.ReleaseWithin = 5 * time.Second
+	if cfg.releaseWithin <= 0 {
+		cfg.releaseWithin = 5 * time.Second
 	}
 	if cfg.Lifetime > 0 {
 		cfg.Lifetime = max(cfg.Lifetime.Round(time.Second), time.Second)
@@ -145,8 +145,8 @@ func NewKeeper(cfg KeeperConfig) *Keeper {
 		inherited:  map[netip.Addr]inheritedCopy{},
 		loop:       loopState{queue: newBurstQueue[*entry](), armed: map[netip.Addr]arming{}, raised: map[int]bool{}},
 	}
-	if cfg.Hearing != nil {
-		cfg.Hearing.Tell(k.heard)
+	if cfg.Traffic != nil {
+		cfg.Traffic.Tell(k.heard)
 	}
 	return k
 }
@@ -161,7 +161,7 @@ func (k *Keeper) heard(link int) {
 }
 
 // Run reconciles until ctx ends. It then deletes the addresses of all Holdings and returns nil, or
-// an error that names those it could not delete within ReleaseWithin. It must be called only once.
+// an error that names those it could not delete within releaseWithin. It must be called only once.
 func (k *Keeper) Run(ctx context.Context) error {
 	// Changes are watched until the last address is gone.
 	watchCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -194,7 +194,7 @@ func (k *Keeper) finish() error {
 	k.closing = true
 	k.mu.Unlock()
 
-	ctx, cancel := context.WithTimeout(context.Background(), k.cfg.ReleaseWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), k.cfg.releaseWithin)
 	defer cancel()
 	for {
 		next := k.pass()
@@ -211,7 +211,7 @@ func (k *Keeper) finish() error {
 		}
 		if ctx.Err() != nil {
 			k.log.Error("addresses are still on the kernel and will not be removed by this process", "vips", fewOf(held))
-			return fmt.Errorf("release addresses within %v: still present: %s", k.cfg.ReleaseWithin, fewOf(held))
+			return fmt.Errorf("release addresses within %v: still present: %s", k.cfg.releaseWithin, fewOf(held))
 		}
 		k.sleep(ctx, next)
 	}

@@ -59,22 +59,22 @@ func Observe(context.Context, string, netip.Addr, time.Duration) (Observation, e
 	return Observation{}, errNotLinux
 }
 
-// Reach fails: only Linux is supported.
-func Reach(context.Context, netip.Addr, time.Duration) (Observation, error) {
+// Ping fails: only Linux is supported.
+func Ping(context.Context, netip.Addr, time.Duration) (Observation, error) {
 	return Observation{}, errNotLinux
 }
 
-// ClaimListener detects no conflicts on this system.
-type ClaimListener struct{}
+// ConflictListener detects no conflicts on this system.
+type ConflictListener struct{}
 
-// NewClaimListener returns a listener that never calls its sink.
-func NewClaimListener(*slog.Logger, func(Claim)) *ClaimListener { return &ClaimListener{} }
+// NewConflictListener returns a listener that never calls its sink.
+func NewConflictListener(*slog.Logger, func(Conflict)) *ConflictListener { return &ConflictListener{} }
 
 // Listen does nothing.
-func (*ClaimListener) Listen([]netip.Addr) {}
+func (*ConflictListener) Listen([]netip.Addr) {}
 
 // Run waits for the end of ctx.
-func (*ClaimListener) Run(ctx context.Context) error {
+func (*ConflictListener) Run(ctx context.Context) error {
 	<-ctx.Done()
 	return nil
 }

@@ -72,7 +72,7 @@ func TestAddressKeepsItsInterfaceWhenResolutionIsAmbiguous(t *testing.T) {
 	down := without(eth0, func(l *Link) { l.Up = false })
 	tests := []struct {
 		name         string
-		was          Site
+		was          Placement
 		dev, prefix  string
 		links        []Link
 		want         string
@@ -80,23 +80,23 @@ func TestAddressKeepsItsInterfaceWhenResolutionIsAmbiguous(t *testing.T) {
 	}{
 		{name: "first time, clear", links: []Link{eth0}, want: "eth0"},
 		{name: "first time, two", links: []Link{eth0, mgmt}, err: "several interfaces have an address in its subnet (eth0, eth1)"},
-		{name: "a second one comes", was: Site{Link: "eth0"}, links: []Link{eth0, mgmt}, want: "eth0", warning: "several interfaces have an address in its subnet (eth0, eth1); it stays on eth0"},
-		{name: "one with a longer subnet comes", was: Site{Link: "eth0"}, links: []Link{eth0, on("eth1", "10.1.2.8/28")}, want: "eth0", warning: "(eth1, eth0); it stays on eth0"},
-		{name: "two others", was: Site{Link: "eth9"}, links: []Link{eth0, mgmt}, err: "several"},
-		{name: "its own address is lost", was: Site{Link: "eth0"}, links: []Link{bare}, want: "eth0", warning: "eth0 no longer has an address in its subnet; the address stays"},
-		{name: "lost, and two others have one", was: Site{Link: "eth0"}, links: []Link{bare, mgmt, on("eth2", "10.1.2.7/24")}, want: "eth0", warning: "the address stays"},
-		{name: "lost, and another has one", was: Site{Link: "eth0"}, links: []Link{bare, mgmt}, want: "eth0", warning: "it moves there after 30s"},
-		{name: "lost a while ago", was: Site{Link: "eth0", lostAt: 71 * second}, links: []Link{bare, mgmt}, want: "eth0", warning: "it moves there after 30s"},
-		{name: "lost long ago", was: Site{Link: "eth0", lostAt: 70 * second}, links: []Link{bare, mgmt}, want: "eth1"},
-		{name: "it became a port of a bridge that has the address", was: Site{Link: "eth0"}, links: []Link{port, on("br0", "10.1.2.9/24")}, want: "br0"},
-		{name: "it was taken down", was: Site{Link: "eth0"}, links: []Link{down, mgmt}, want: "eth1"},
-		{name: "it was removed", was: Site{Link: "eth0"}, links: []Link{mgmt}, want: "eth1"},
-		{name: "it was removed, and nothing is left", was: Site{Link: "eth0"}, links: []Link{on("lo")}, err: "no interface has an address in its subnet"},
+		{name: "a second one comes", was: Placement{Link: "eth0"}, links: []Link{eth0, mgmt}, want: "eth0", warning: "several interfaces have an address in its subnet (eth0, eth1); it stays on eth0"},
+		{name: "one with a longer subnet comes", was: Placement{Link: "eth0"}, links: []Link{eth0, on("eth1", "10.1.2.8/28")}, want: "eth0", warning: "(eth1, eth0); it stays on eth0"},
+		{name: "two others", was: Placement{Link: "eth9"}, links: []Link{eth0, mgmt}, err: "several"},
+		{name: "its own address is lost", was: Placement{Link: "eth0"}, links: []Link{bare}, want: "eth0", warning: "eth0 no longer has an address in its subnet; the address stays"},
+		{name: "lost, and two others have one", was: Placement{Link: "eth0"}, links: []Link{bare, mgmt, on("eth2", "10.1.2.7/24")}, want: "eth0", warning: "the address stays"},
+		{name: "lost, and another has one", was: Placement{Link: "eth0"}, links: []Link{bare, mgmt}, want: "eth0", warning: "it moves there after 30s"},
+		{name: "lost a while ago", was: Placement{Link: "eth0", lostAt: 71 * second}, links: []Link{bare, mgmt}, want: "eth0", warning: "it moves there after 30s"},
+		{name: "lost long ago", was: Placement{Link: "eth0", lostAt: 70 * second}, links: []Link{bare, mgmt}, want: "eth1"},
+		{name: "it became a port of a bridge that has the address", was: Placement{Link: "eth0"}, links: []Link{port, on("br0", "10.1.2.9/24")}, want: "br0"},
+		{name: "it was taken down", was: Placement{Link: "eth0"}, links: []Link{down, mgmt}, want: "eth1"},
+		{name: "it was removed", was: Placement{Link: "eth0"}, links: []Link{mgmt}, want: "eth1"},
+		{name: "it was removed, and nothing is left", was: Placement{Link: "eth0"}, links: []Link{on("lo")}, err: "no interface has an address in its subnet"},
 
 		{name: "named, on another network", dev: "eth0", links: []Link{other, mgmt}, want: "", err: "wrong interface: eth0 has no address in 10.1.2.0/24, but eth1 does"},
 		{name: "named, on no network", dev: "eth0", links: []Link{bare, mgmt}, err: "eth1 does"},
 		{name: "named, without a length, on another network", dev: "eth0", prefix: "10.1.2.3/32", links: []Link{other, mgmt}, err: "eth0 has no address in 10.1.2.0/24, but eth1 does"},
-		{name: "named, own address lost", was: Site{Link: "eth0"}, dev: "eth0", links: []Link{bare, mgmt}, want: "eth0", warning: "eth0 has no address in 10.1.2.0/24, but eth1 does; the address stays"},
+		{name: "named, own address lost", was: Placement{Link: "eth0"}, dev: "eth0", links: []Link{bare, mgmt}, want: "eth0", warning: "eth0 has no address in 10.1.2.0/24, but eth1 does; the address stays"},
 		{name: "named, in no subnet of the machine", dev: "eth0", prefix: "198.51.100.5/24", links: []Link{eth0, mgmt}, want: "eth0"},
 		{name: "named, both are right", dev: "eth0", links: []Link{eth0, mgmt}, want: "eth0"},
 		{name: "named, single own address in the subnet as written", dev: "eth0", links: []Link{on("eth0", "10.1.2.9/32"), mgmt}, want: "eth0"},

@@ -16,10 +16,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Reach sends ICMP echo requests (RFC 792, RFC 4443) to addr at each interval until ctx ends.
+// Ping sends ICMP echo requests (RFC 792, RFC 4443) to addr at each interval until ctx ends.
 // Unlike Observe, it works across routers, but cannot tell which machine replied, so Holders stays
 // empty. It needs CAP_NET_RAW.
-func Reach(ctx context.Context, addr netip.Addr, interval time.Duration) (Observation, error) {
+func Ping(ctx context.Context, addr netip.Addr, interval time.Duration) (Observation, error) {
 	network, any, protocol := "ip4:icmp", "0.0.0.0", unix.IPPROTO_ICMP
 	var request, reply icmp.Type = ipv4.ICMPTypeEcho, ipv4.ICMPTypeEchoReply
 	if addr.Is6() {

@@ -28,14 +28,14 @@ const moveAfter = 30 * time.Second
 // address and waits for the link. If the named link has no address in the subnet but another link
 // does, the error is ErrWrongLink, because the clients are on that other link.
 func Resolve(prefix netip.Prefix, dev, instanceInterface string, links []Link) (string, error) {
-	s, _, err := Site{}.Resolve(0, prefix, dev, instanceInterface, links)
+	s, _, err := Placement{}.Resolve(0, prefix, dev, instanceInterface, links)
 	return s.Link, err
 }
 
-// A Site is the interface that an address was resolved to on this node. Keeping it between calls of
+// A Placement is the interface that an address was resolved to on this node. Keeping it between calls of
 // Resolve makes the choice sticky: ambiguity prevents placing a new address, but does not remove a
-// placed one. The zero Site stands for an address that was never placed.
-type Site struct {
+// placed one. The zero Placement stands for an address that was never placed.
+type Placement struct {
 	// Link is the name of the link.
 	Link string
 	// lostAt is the time since which only other links have an address in the subnet, or 0.
@@ -43,7 +43,7 @@ type Site struct {
 }
 
 // Until returns when Resolve must be called again even if nothing changes, or 0 for never.
-func (s Site) Until() time.Duration {
+func (s Placement) Until() time.Duration {
 	if s.lostAt == 0 {
 		return 0
 	}
@@ -57,14 +57,14 @@ func (s Site) Until() time.Duration {
 // the subnet. If the link loses that address, the virtual address moves after 30 s, provided that
 // exactly one other link qualifies. warning describes a condition that would be an error for an
 // address that was not yet placed.
-func (s Site) Resolve(now time.Duration, prefix netip.Prefix, dev, instanceInterface string, links []Link) (next Site, warning string, err error) {
+func (s Placement) Resolve(now time.Duration, prefix netip.Prefix, dev, instanceInterface string, links []Link) (next Placement, warning string, err error) {
 	addr := prefix.Addr()
 	name := dev
 	if name == "" {
 		name = instanceInterface
 	}
 	if name != "" {
-		next = Site{Link: name}
+		next = Placement{Link: name}
 		i := slices.IndexFunc(links, func(l Link) bool { return l.Name == name })
 		if i < 0 {
 			return next, "", fmt.Errorf("%s: %w: %s; this node has %s", addr, ErrNoLink, name, linkNames(links))
@@ -92,17 +92,17 @@ func (s Site) Resolve(now time.Duration, prefix netip.Prefix, dev, instanceInter
 		}
 	}
 	if len(best) == 1 && best[0].Name == s.Link {
-		return Site{Link: s.Link}, "", nil
+		return Placement{Link: s.Link}, "", nil
 	}
 	if i := slices.IndexFunc(links, func(l Link) bool { return l.Name == s.Link && l.Up && !l.Port }); s.Link != "" && i >= 0 {
 		switch covers := coveringBits(links[i].Addresses, addr) >= 0; {
 		case covers:
-			return Site{Link: s.Link}, fmt.Sprintf("several interfaces have an address in its subnet (%s); it stays on %s; choose one with dev",
+			return Placement{Link: s.Link}, fmt.Sprintf("several interfaces have an address in its subnet (%s); it stays on %s; choose one with dev",
 				linkNames(with(best, links[i])), s.Link), nil
 		case len(best) != 1:
-			return Site{Link: s.Link}, s.Link + " no longer has an address in its subnet; the address stays where it is", nil
+			return Placement{Link: s.Link}, s.Link + " no longer has an address in its subnet; the address stays where it is", nil
 		}
-		next = Site{Link: s.Link, lostAt: s.lostAt}
+		next = Placement{Link: s.Link, lostAt: s.lostAt}
 		if next.lostAt == 0 {
 			next.lostAt = now
 		}
@@ -112,11 +112,11 @@ func (s Site) Resolve(now time.Duration, prefix netip.Prefix, dev, instanceInter
 	}
 	switch len(best) {
 	case 0:
-		return Site{}, "", fmt.Errorf("%s: no interface has an address in its subnet; name one with dev (this node has %s)", addr, linkNames(links))
+		return Placement{}, "", fmt.Errorf("%s: no interface has an address in its subnet; name one with dev (this node has %s)", addr, linkNames(links))
 	case 1:
-		return Site{Link: best[0].Name}, "", nil
+		return Placement{Link: best[0].Name}, "", nil
 	}
-	return Site{}, "", fmt.Errorf("%s: several interfaces have an address in its subnet (%s); name one with dev", addr, linkNames(best))
+	return Placement{}, "", fmt.Errorf("%s: several interfaces have an address in its subnet (%s); name one with dev", addr, linkNames(best))
 }
 
 // with adds l to links if it is not among them.

@@ -95,8 +95,8 @@ func (k *Keeper) observe(ev Event) {
 // held.
 func (k *Keeper) running(link int) {
 	k.reannounce[link] = true
-	if k.cfg.Hearing != nil {
-		k.cfg.Hearing.Forget(link)
+	if k.cfg.Traffic != nil {
+		k.cfg.Traffic.Forget(link)
 	}
 }
 

@@ -11,5 +11,5 @@
 // In hybrid mode, a whole raftvip cluster acts as one VRRP router. Raft chooses the node that may
 // advertise; that node is "entitled". The other cluster members are its "fellows". The Machine
 // decides whether the entitled node is master among the routers outside the cluster. See
-// [Machine.Entitle].
+// [Machine.BecomeOwner].
 package vrrpcompat

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Entitle tells a hybrid machine that Raft has made this node the owner. fellow is true if the
-// caller knows, beyond SetFellows, that the last master heard is a member of this cluster.
+// BecomeOwner tells a hybrid machine that Raft has made this node the owner. fellow is true if the
+// caller knows, beyond SetMembers, that the last master heard is a member of this cluster.
 //
 // The machine becomes master at once if there is no master, if it may preempt the master, or if the
 // master is a cluster member. In the last case Raft has already decided, and the other routers keep
@@ -15,10 +15,10 @@ import (
 //
 // Otherwise it stays Backup, ready to take over. That happens if a better router is master, if the
 // machine has only just started, or if a better router has just resigned, so that
-// others of higher priority come first. Calling Entitle again repeats the evaluation.
+// others of higher priority come first. Calling BecomeOwner again repeats the evaluation.
 //
 // Before Startup, fellow makes the machine start as master. It then never reports a loss for addresses that are up.
-func (m *Machine) Entitle(now time.Duration, fellow bool) []Action {
+func (m *Machine) BecomeOwner(now time.Duration, fellow bool) []Action {
 	if !m.config.Hybrid {
 		return nil
 	}
@@ -67,11 +67,11 @@ func (m *Machine) claim(now time.Duration, fellow bool) string {
 	return fmt.Sprintf("owns the group, and preempts %s (priority %d) with priority %d", s.addr, s.priority, m.config.Priority)
 }
 
-// Disentitle tells a hybrid machine that this node is no longer the owner. If a cluster member
+// LeaveOwner tells a hybrid machine that this node is no longer the owner. If a cluster member
 // takes over (handedOver), the machine just stops advertising, and the other routers hear that
 // member next. Otherwise a master removes its addresses and then advertises priority 0, so that a
 // router outside the cluster takes over within its skew time.
-func (m *Machine) Disentitle(now time.Duration, handedOver bool) []Action {
+func (m *Machine) LeaveOwner(now time.Duration, handedOver bool) []Action {
 	if !m.config.Hybrid || !m.entitled {
 		return nil
 	}

@@ -23,10 +23,10 @@ func hear(p uint8, src netip.Addr) func(*Machine, time.Duration) []Action {
 }
 
 var (
-	entitle = func(m *Machine, now time.Duration) []Action { return m.Entitle(now, false) }
-	succeed = func(m *Machine, now time.Duration) []Action { return m.Entitle(now, true) }
-	handOn  = func(m *Machine, now time.Duration) []Action { return m.Disentitle(now, true) }
-	lose    = func(m *Machine, now time.Duration) []Action { return m.Disentitle(now, false) }
+	entitle = func(m *Machine, now time.Duration) []Action { return m.BecomeOwner(now, false) }
+	succeed = func(m *Machine, now time.Duration) []Action { return m.BecomeOwner(now, true) }
+	handOn  = func(m *Machine, now time.Duration) []Action { return m.LeaveOwner(now, true) }
+	lose    = func(m *Machine, now time.Duration) []Action { return m.LeaveOwner(now, false) }
 	tick    = func(m *Machine, now time.Duration) []Action { return m.Expire(now) }
 	stop    = func(m *Machine, now time.Duration) []Action { return m.Shutdown(now) }
 	noTimer = func(m *Machine, now time.Duration) []Action {
@@ -194,7 +194,7 @@ func TestHybridMemberBesideForeignRouters(t *testing.T) {
 		{"the master turns out to be a fellow", nil, []do{
 			{1 * sec, hear(150, another), "", Backup},
 			{1100 * ms, entitle, "", Backup},
-			{1200 * ms, func(m *Machine, _ time.Duration) []Action { m.SetFellows([]netip.Addr{another}); return nil }, "", Backup},
+			{1200 * ms, func(m *Machine, _ time.Duration) []Action { m.SetMembers([]netip.Addr{another}); return nil }, "", Backup},
 			{2 * sec, hear(150, another), "send 100, master", Master},
 		}},
 		{"a fellow never demotes, and its leaving is answered", nil, []do{
@@ -273,7 +273,7 @@ func TestHybridMemberBesideForeignRouters(t *testing.T) {
 				test.config(&c)
 			}
 			m := NewMachine(c)
-			m.SetFellows([]netip.Addr{fellow})
+			m.SetMembers([]netip.Addr{fellow})
 			m.Startup(0)
 			for i, d := range test.script {
 				if got := brief(d.call(m, d.at)); got != d.want || m.State() != d.then {
@@ -287,8 +287,8 @@ func TestHybridMemberBesideForeignRouters(t *testing.T) {
 // A machine without Raft is always entitled, and no rival is a fellow.
 func TestPlainRouterNeedsNoRaftLease(t *testing.T) {
 	m, now := in(t, Master, config())
-	m.SetFellows([]netip.Addr{fellow})
-	if got := brief(m.Disentitle(now, false)) + brief(m.Entitle(now, true)); got != "" || !m.Entitled() || m.State() != Master {
+	m.SetMembers([]netip.Addr{fellow})
+	if got := brief(m.LeaveOwner(now, false)) + brief(m.BecomeOwner(now, true)); got != "" || !m.Entitled() || m.State() != Master {
 		t.Errorf("did %q, entitled %v, %v", got, m.Entitled(), m.State())
 	}
 	if got := brief(m.Receive(now, heard(200, sec), fellow)); got != "backup" {
@@ -300,10 +300,10 @@ func TestDuplicateSpeakerIsReported(t *testing.T) {
 	c := config()
 	c.Hybrid = true
 	m := NewMachine(c)
-	m.SetFellows([]netip.Addr{fellow})
+	m.SetMembers([]netip.Addr{fellow})
 	m.Startup(0)
 	m.Expire(4 * sec)
-	m.Entitle(4*sec, false)
+	m.BecomeOwner(4*sec, false)
 	report := func(now time.Duration) uint64 {
 		_, _, n, ok := m.Duplicate(now)
 		if ok != (n > 0) {
@@ -339,7 +339,7 @@ func TestDuplicateSpeakerIsReported(t *testing.T) {
 	if a, since, _, _ := m.Duplicate(16 * sec); a != fellow || since != 14900*ms {
 		t.Errorf("speaker %v since %v", a, since)
 	}
-	m.Disentitle(17*sec, true)
+	m.LeaveOwner(17*sec, true)
 	if got := report(17 * sec); got != 0 {
 		t.Errorf("%d reported of a machine that is not entitled", got)
 	}
@@ -365,7 +365,7 @@ func TestHybridKnowsMaster(t *testing.T) {
 	if at, ok := m.Deadline(); ok {
 		t.Errorf("there is a deadline (%v) and nothing to wait for", at)
 	}
-	got := m.Entitle(at, false)
+	got := m.BecomeOwner(at, false)
 	if b, ok := got[1].(BecomeMaster); !ok || !strings.Contains(b.Reason, "owns the group") {
 		t.Errorf("%+v", got)
 	}
@@ -374,7 +374,7 @@ func TestHybridKnowsMaster(t *testing.T) {
 func TestMachineThatContinuesStartsAsMaster(t *testing.T) {
 	for _, continues := range []bool{true, false} {
 		m := NewMachine(MachineConfig{Version: V3, Priority: 100, Interval: sec, Hybrid: true})
-		m.Entitle(0, continues)
+		m.BecomeOwner(0, continues)
 		_, reportsLoss := m.Startup(0)[0].(BecomeBackup)
 		if isMaster := m.State() == Master; isMaster != continues || reportsLoss == continues {
 			t.Errorf("after Entitle(%v), Startup gives %v, and reports a loss: %v", continues, m.State(), reportsLoss)

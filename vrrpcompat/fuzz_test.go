@@ -133,7 +133,7 @@ func FuzzMachine(f *testing.F) {
 			c.Version = V2
 		}
 		m := NewMachine(c)
-		m.SetFellows([]netip.Addr{fellow})
+		m.SetMembers([]netip.Addr{fellow})
 		sources := []netip.Addr{lower, higher, another, fellow, ours}
 		now := time.Duration(0)
 		for program = program[2:]; len(program) >= 2; program = program[2:] {
@@ -158,13 +158,13 @@ func FuzzMachine(f *testing.F) {
 				}
 				did, expired = m.Expire(now), true
 			case 6:
-				did = m.Entitle(now, arg&1 == 1)
+				did = m.BecomeOwner(now, arg&1 == 1)
 			case 7:
-				did = m.Disentitle(now, arg&1 == 1)
+				did = m.LeaveOwner(now, arg&1 == 1)
 			case 8:
 				did = m.SetPriority(now, arg)
 			case 9:
-				m.SetFellows(sources[:arg%4])
+				m.SetMembers(sources[:arg%4])
 			}
 			checkStep(t, m, now, before, was, expired, did)
 		}

@@ -55,7 +55,7 @@ type MachineConfig struct {
 	LowerPrioNoAdvert bool
 	// HigherPrioSendAdvert makes a master send one more advertisement when it yields.
 	HigherPrioSendAdvert bool
-	// Hybrid lets the machine become master only while it is entitled (see Machine.Entitle).
+	// Hybrid lets the machine become master only while it is entitled (see Machine.BecomeOwner).
 	Hybrid bool
 }
 
@@ -67,7 +67,7 @@ type Machine struct {
 	state    State
 	entitled bool
 	fellows  []netip.Addr
-	// continues makes the next Startup enter Master; see Entitle.
+	// continues makes the next Startup enter Master; see BecomeOwner.
 	continues bool
 
 	// deadline is the end of the running timer: Adver_Timer of a Master,
@@ -171,9 +171,9 @@ func (m *Machine) startTimer(at time.Duration) { m.deadline, m.ticking = at, tru
 
 func (m *Machine) stopTimer() { m.deadline, m.ticking = 0, false }
 
-// SetFellows sets the source addresses of the other cluster members. Only a hybrid machine uses
+// SetMembers sets the source addresses of the other cluster members. Only a hybrid machine uses
 // them.
-func (m *Machine) SetFellows(addrs []netip.Addr) {
+func (m *Machine) SetMembers(addrs []netip.Addr) {
 	m.fellows = m.fellows[:0]
 	for _, a := range addrs {
 		m.fellows = append(m.fellows, bare(a))

@@ -53,7 +53,7 @@ func in(t *testing.T, state State, c MachineConfig) (m *Machine, now time.Durati
 	t.Helper()
 	m = NewMachine(c)
 	if c.Hybrid {
-		m.Entitle(0, false)
+		m.BecomeOwner(0, false)
 	}
 	if state == Initialize {
 		return m, 0

@@ -235,14 +235,14 @@ func TestSimulationOfRoutersUnderRandomFaults(t *testing.T) {
 			n.start(x)
 		}
 		for _, x := range n.routers {
-			x.m.SetFellows(fellows)
+			x.m.SetMembers(fellows)
 		}
 		own := func(handedOver bool) {
 			if members == 0 {
 				return
 			}
 			for _, x := range n.routers[plain:] {
-				n.call(x, func(m *Machine, now time.Duration) []Action { return m.Disentitle(now, handedOver) })
+				n.call(x, func(m *Machine, now time.Duration) []Action { return m.LeaveOwner(now, handedOver) })
 			}
 			n.call(n.routers[plain+r.IntN(members)], entitle)
 		}
@@ -314,7 +314,7 @@ func TestOwnerChangeKeepsTheClusterMaster(t *testing.T) {
 				members = append(members, n.add(c))
 			}
 			for _, x := range n.routers {
-				x.m.SetFellows([]netip.Addr{members[0].config.Source, members[1].config.Source, members[2].config.Source})
+				x.m.SetMembers([]netip.Addr{members[0].config.Source, members[1].config.Source, members[2].config.Source})
 				n.start(x)
 			}
 			n.run(10 * sec)

@@ -15,7 +15,7 @@ import (
 
 func sample(t testing.TB, secret pki.Secret) *Backup {
 	t.Helper()
-	s, err := state.New().Apply(state.Command{Found: &state.Founding{
+	s, err := state.New().Apply(state.Command{Found: &state.BootstrapCommand{
 		ClusterID: secret.ClusterID(), Node: state.NodeRecord{ID: "lb1-1", Name: "lb1", Address: "10.0.0.1:1"}, Heartbeat: time.Second, Level: state.FeatureLevel,
 		Instances: []state.Instance{{Name: "vi", Group: "a"}},
 	}}, 3)

@@ -12,7 +12,7 @@ import (
 
 // beaten is what a beat of a leader makes of the rig, which has another leader's log.
 func (r *rig) beaten(term uint64, leader string) beat.Result {
-	return r.trans.receiveBeat(Speaker{ID: leader}, leader, term)
+	return r.trans.receiveBeat(Sender{ID: leader}, leader, term)
 }
 
 // TestBeatOfANewLeaderStartsAPromiseButIsNotAcknowledged: Raft must not learn of a leader from two
@@ -140,7 +140,7 @@ func TestOnlyHeartbeatsAreCoalescedIntoBeats(t *testing.T) {
 	if err := send(heartbeat); !errors.Is(err, beat.ErrNotLed) {
 		t.Error(err)
 	}
-	answer = beat.ErrOrdinary
+	answer = beat.ErrSendAlone
 	if err := send(heartbeat); err != nil || !resp.Success || len(r.net.sent) != 1 {
 		t.Errorf("%+v, %v, sent %v", resp, err, r.net.sent)
 	}

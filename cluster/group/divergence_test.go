@@ -25,7 +25,7 @@ func TestDivergedStatesAreFound(t *testing.T) {
 		m.kept.Keep(index, s)
 	}
 	for _, m := range []*stateMachine{a, b} {
-		s, err := m.state.Load().Apply(state.Command{Found: &state.Founding{ClusterID: "c", Node: state.NodeRecord{ID: "a", Name: "a"},
+		s, err := m.state.Load().Apply(state.Command{Found: &state.BootstrapCommand{ClusterID: "c", Node: state.NodeRecord{ID: "a", Name: "a"},
 			Heartbeat: time.Second}}, 1)
 		if err != nil {
 			t.Fatal(err)

@@ -80,7 +80,7 @@ func TestProgramSeesTheLoserOfAnElectionFollow(t *testing.T) {
 		owner.kill()
 		s.isolate(loser)
 		s.advance(s.hb / 2)
-		if err := loser.proc.group.Released(Release{Term: term, Seq: 1, From: owner.id, To: loser.id}); err != nil {
+		if err := loser.proc.group.HandleRelease(Release{Term: term, Seq: 1, From: owner.id, To: loser.id}); err != nil {
 			s.t.Fatal(err)
 		}
 		sees(s, p, func(is raft.RaftState) bool { return is == raft.Candidate })

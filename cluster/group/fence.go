@@ -28,7 +28,7 @@ type fence struct {
 
 	mu      sync.Mutex
 	promise lease.Promise
-	ledger  lease.Ledger
+	ledger  lease.Acks
 	// length is the lease length that the voters' promises support, as of state version.
 	length  time.Duration
 	version uint64
@@ -150,7 +150,7 @@ func (f *fence) heard(term uint64, leader string) {
 	f.heardAt = now
 	f.timers.leader.Reset(f.promise.Length())
 	f.promise.Heard(now, term, leader)
-	if f.promise.Bound(now, f.self) > 0 { // a leader that has released this voter is no contact
+	if f.promise.Remaining(now, f.self) > 0 { // a leader that has released this voter is no contact
 		f.contactLocked(now)
 	}
 	node := nodeOf(leader)
@@ -199,9 +199,9 @@ func (f *fence) promiseLeft(candidate string) time.Duration {
 		return max(f.promise.Length(), time.Second) // never counts down
 	}
 	if f.startupHold && nodeOf(candidate) == f.self {
-		return max(f.promise.Length(), time.Second, f.promise.Bound(f.now(), candidate)) // at least until endStartupHold
+		return max(f.promise.Length(), time.Second, f.promise.Remaining(f.now(), candidate)) // at least until endStartupHold
 	}
-	return f.promise.Bound(f.now(), candidate)
+	return f.promise.Remaining(f.now(), candidate)
 }
 
 // campaignBlocker returns why this node cannot campaign, apart from its promise, or "".
@@ -229,7 +229,7 @@ func (f *fence) grants(term uint64, candidate string, follow bool) (send, promis
 	f.newest = max(f.newest, term)
 	f.revokeLocked(term - 1)
 	now := f.now()
-	if f.fencedOut != "" || f.promise.Bound(now, candidate) > 0 {
+	if f.fencedOut != "" || f.promise.Remaining(now, candidate) > 0 {
 		return false, false
 	}
 	if nodeOf(candidate) != f.self {
@@ -252,7 +252,7 @@ func (f *fence) campaigns(term uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	blocked := f.fencedOut != "" || f.startupHold
-	if blocked || f.promise.Bound(f.now(), f.self) > 0 {
+	if blocked || f.promise.Remaining(f.now(), f.self) > 0 {
 		return false
 	}
 	f.newest = max(f.newest, term)
@@ -399,7 +399,7 @@ func (f *fence) untilLocked() time.Duration {
 	// A sole voter wins without requesting votes, so its promise could not delay its election. The
 	// promise delays its ownership instead.
 	now := f.now()
-	if f.startupHold || f.promise.Bound(now, f.self) > 0 {
+	if f.startupHold || f.promise.Remaining(now, f.self) > 0 {
 		return 0
 	}
 	return f.ledger.Until(f.leading, now, f.self, f.votersLocked(), f.length)
@@ -439,7 +439,7 @@ func (f *fence) releasedVoters() (term, seq uint64, voters []string) {
 	if f.leading == 0 {
 		return 0, 0, nil
 	}
-	seq, voters = f.ledger.Unbound(f.leading)
+	seq, voters = f.ledger.AwaitingRenewal(f.leading)
 	return f.leading, seq, voters
 }
 
@@ -447,7 +447,7 @@ func (f *fence) releasedVoters() (term, seq uint64, voters []string) {
 func (f *fence) promiseRenewed(term, seq uint64, voter string, sent time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.isMember(voter) && f.ledger.Bind(term, seq, voter, sent, f.leaseLengthLocked(sent)) {
+	if f.isMember(voter) && f.ledger.Renewed(term, seq, voter, sent, f.leaseLengthLocked(sent)) {
 		f.renewLocked()
 	}
 }
@@ -456,7 +456,7 @@ func (f *fence) promiseRenewed(term, seq uint64, voter string, sent time.Duratio
 func (f *fence) isLeader(term uint64, leader string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.promise.Speaks(term, leader)
+	return f.promise.IsLeader(term, leader)
 }
 
 // releaseReceived is the voter's side of a release: the leader of term has stopped serving.
@@ -481,7 +481,7 @@ func (f *fence) renewPromise(term, seq uint64, leader string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	mayPromise := f.fencedOut == "" && !f.onLANLocked() && f.isMember(nodeOf(leader))
-	return mayPromise && f.promise.Rebind(f.now(), term, seq, f.newest, leader)
+	return mayPromise && f.promise.Renew(f.now(), term, seq, f.newest, leader)
 }
 
 // contact returns the age of the newest request that voter acknowledged in the term that this node

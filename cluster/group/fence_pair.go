@@ -87,7 +87,7 @@ func (f *fence) outliveReleaseLocked() {
 		return
 	}
 	voters := f.votersLocked()
-	_, released := f.ledger.Unbound(f.leading)
+	_, released := f.ledger.AwaitingRenewal(f.leading)
 	allRemoved := !slices.ContainsFunc(released, func(v string) bool { return slices.Contains(voters, v) })
 	if len(released) > 0 && allRemoved {
 		f.ledger.Withdraw(f.leading)
@@ -193,7 +193,7 @@ func (f *fence) leaseFromLAN(asked time.Duration, take bool) bool {
 	case !permitted || until <= now:
 		return false
 	case f.onLANLocked():
-	case f.untilLocked() > now, take && f.promise.Bound(now, f.self) <= 0:
+	case f.untilLocked() > now, take && f.promise.Remaining(now, f.self) <= 0:
 		p.lanTerm = max(f.newest, firstTerm)
 	default:
 		return false
@@ -246,6 +246,6 @@ func (f *fence) pairView() pair.View {
 		Blocked: f.startupHold || f.fencedOut != "" || f.pair.closed,
 		Backed:  f.untilLocked() > now, OnLAN: f.onLANLocked(), Silence: now - f.pair.contactAt,
 		Contested: f.leading != 0 && f.pair.contestedUntil > max(now, f.pair.contactAt+f.length),
-		Bound:     f.promise.Bound(now, f.self), Promise: f.promise.Length(), Pace: f.paceLocked(), Retiming: now < f.longUntil,
+		Bound:     f.promise.Remaining(now, f.self), Promise: f.promise.Length(), Pace: f.paceLocked(), Retiming: now < f.longUntil,
 	}
 }

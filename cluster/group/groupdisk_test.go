@@ -84,8 +84,8 @@ func TestTransferLeavesAHungWriteBehind(t *testing.T) {
 		done := s.handOver(owner, others[0])
 		s.within(s.hb*3/2, "the target owns", others[0].answers)
 		s.advance(s.hb)
-		if err := <-done; err != nil || owner.proc.group.Standing().Leading {
-			t.Errorf("the old leader says %v, %+v", err, owner.proc.group.Standing())
+		if err := <-done; err != nil || owner.proc.group.Status().Leading {
+			t.Errorf("the old leader says %v, %+v", err, owner.proc.group.Status())
 		}
 	})
 }

@@ -21,7 +21,7 @@ import (
 
 // A caller is the part of beat.Sender that repeats calls.
 type caller interface {
-	Call(ctx context.Context, node string, in beat.Led, request func() []byte) ([]byte, error)
+	Call(ctx context.Context, node string, in beat.GroupTerm, request func() []byte) ([]byte, error)
 }
 
 // A hedgedNetwork is a network that sends the messages of an election on two paths.
@@ -97,7 +97,7 @@ func hedge[Request, Response any](h *hedgedNetwork, id raft.ServerID, target raf
 	}) {
 		return raft.ErrTransportShutdown
 	}
-	reply, err := h.caller.Call(ctx, string(id), beat.Led{Group: h.group, Term: term}, func() (request []byte) {
+	reply, err := h.caller.Call(ctx, string(id), beat.GroupTerm{Group: h.group, Term: term}, func() (request []byte) {
 		codec.NewEncoderBytes(&request, requestCodec).MustEncode(&args)
 		return append([]byte{kind}, request...)
 	})
@@ -109,8 +109,8 @@ func hedge[Request, Response any](h *hedgedNetwork, id raft.ServerID, target raf
 	return err
 }
 
-// Called is the voter's side of a repeated call. It returns nil if it cannot reply now.
-func (g *Group) Called(from Speaker, request []byte) []byte {
+// HandleCall is the voter's side of a repeated call. It returns nil if it cannot reply now.
+func (g *Group) HandleCall(from Sender, request []byte) []byte {
 	h, ok := g.trans.networkTransport.(*hedgedNetwork)
 	if !ok {
 		return nil
@@ -130,7 +130,7 @@ func (g *Group) Called(from Speaker, request []byte) []byte {
 }
 
 // answerCall checks and dispatches a request as serve does for a connection.
-func (in *inbound) answerCall(from Speaker, request []byte) (answer raft.RPCResponse) {
+func (in *inbound) answerCall(from Sender, request []byte) (answer raft.RPCResponse) {
 	defer func() {
 		if p := recover(); p != nil { // a panic ends this request, not the daemon
 			answer = raft.RPCResponse{Error: fmt.Errorf("%w: it caused a panic on this node: %v", errMessage, p)}

@@ -59,7 +59,7 @@ type inbound struct {
 
 	consumer chan raft.RPC
 	large    chan struct{}
-	called   chan struct{} // holds a token for each running Group.Called
+	called   chan struct{} // holds a token for each running Group.HandleCall
 	done     chan struct{}
 	refusals port.Refusals
 
@@ -93,10 +93,10 @@ func receiveOn(layer net.Listener, log *slog.Logger, snapshot func([]byte) error
 
 // begin serves a connection, unless its member already has too many.
 func (in *inbound) begin(conn net.Conn) {
-	from := Speaker{}
+	from := Sender{}
 	if t, ok := conn.(*port.Conn); ok {
 		from.ID = t.Peer
-		if run, ok := identity.ParseRun(t.Run); ok {
+		if run, ok := identity.ParseIncarnation(t.Run); ok {
 			from.Boot = run.Boot
 		}
 	}
@@ -127,7 +127,7 @@ var errMessage = errors.New("invalid message")
 
 // serve replies to the requests of one connection until it ends. A panic ends the connection, not
 // the daemon.
-func (in *inbound) serve(conn net.Conn, from Speaker) (err error) {
+func (in *inbound) serve(conn net.Conn, from Sender) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: it caused a panic on this node: %v", errMessage, p)
@@ -158,7 +158,7 @@ func (in *inbound) serve(conn net.Conn, from Speaker) (err error) {
 }
 
 // read reads one request from a connection. free releases the request's slot for large messages.
-func (in *inbound) read(conn net.Conn, r *bufio.Reader, kind byte, from Speaker) (rpc raft.RPC, heartbeat bool, free func(), err error) {
+func (in *inbound) read(conn net.Conn, r *bufio.Reader, kind byte, from Sender) (rpc raft.RPC, heartbeat bool, free func(), err error) {
 	conn.SetReadDeadline(time.Now().Add(arriveTimeout))
 	held := false
 	free = func() {
@@ -216,7 +216,7 @@ func (in *inbound) read(conn net.Conn, r *bufio.Reader, kind byte, from Speaker)
 
 // decodeRequest reads a request of a kind, and checks that its header names the sender. grow is that
 // of readValue.
-func decodeRequest(r io.Reader, kind byte, from Speaker, grow func() error) (command raft.WithRPCHeader, err error) {
+func decodeRequest(r io.Reader, kind byte, from Sender, grow func() error) (command raft.WithRPCHeader, err error) {
 	limit := maxSmall
 	switch kind {
 	case wireAppendEntries:
@@ -229,7 +229,7 @@ func decodeRequest(r io.Reader, kind byte, from Speaker, grow func() error) (com
 	case wireInstallSnapshot:
 		command = &raft.InstallSnapshotRequest{}
 	case wireTimeoutNow:
-		// Transfers do not use this message; see Group.Released.
+		// Transfers do not use this message; see Group.HandleRelease.
 		return nil, fmt.Errorf("%w: TimeoutNow is not accepted from the network", errMessage)
 	default:
 		return nil, fmt.Errorf("%w: unknown kind %d", errMessage, kind)

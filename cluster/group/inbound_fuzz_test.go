@@ -24,7 +24,7 @@ func FuzzRequest(f *testing.F) {
 	conn, _ := net.Pipe() // only takes deadlines
 	f.Fuzz(func(t *testing.T, kind byte, body []byte) {
 		in := &inbound{snapshot: checkSnapshot, large: make(chan struct{}, 1)}
-		rpc, _, free, err := in.read(conn, bufio.NewReader(bytes.NewReader(body)), kind, Speaker{ID: "b"})
+		rpc, _, free, err := in.read(conn, bufio.NewReader(bytes.NewReader(body)), kind, Sender{ID: "b"})
 		if err == nil {
 			free()
 			err = validate(rpc.Command, logView{term: 7, termAt: func(uint64) uint64 { return 0 }})
@@ -69,7 +69,7 @@ func TestCallsCarryOnlyTheSendersVotesAndHeartbeats(t *testing.T) {
 	entries.Entries, forged.ID = []*raft.Log{{Index: 1, Term: 7}}, []byte("c")
 	call := func(kind byte, request any) []byte { return append([]byte{kind}, packed(t, request)...) }
 	in := &inbound{heartbeat: func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{}, nil) }}
-	if err := in.answerCall(Speaker{ID: "b"}, call(wireAppendEntries, &heartbeat)).Error; err != nil {
+	if err := in.answerCall(Sender{ID: "b"}, call(wireAppendEntries, &heartbeat)).Error; err != nil {
 		t.Error(err)
 	}
 	for name, request := range map[string][]byte{
@@ -80,7 +80,7 @@ func TestCallsCarryOnlyTheSendersVotesAndHeartbeats(t *testing.T) {
 		"truncated":    call(wireAppendEntries, &heartbeat)[:20],
 		"empty":        nil,
 	} {
-		if in.answerCall(Speaker{ID: "b"}, request).Error == nil {
+		if in.answerCall(Sender{ID: "b"}, request).Error == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// Options configures a group. Open, Found and Begin take the same options.
+// Options configures a group. Open, BootstrapAlone and BootstrapGroup take the same options.
 type Options struct {
 	Name, Self string
 	Log        *slog.Logger
@@ -55,18 +55,18 @@ type Options struct {
 	// Members returns the state that holds the membership and the promise length. It is nil if that
 	// is the group's own state.
 	Members func() *state.State
-	// Barred, if not "", fences this node out of the group from the start, and says why.
-	Barred string
+	// FencedOut, if not "", fences this node out of the group from the start, and says why.
+	FencedOut string
 	// Begun means bootstrapped: this process wrote the first entry of the group's log. A voter
 	// cannot have promised anything in a group before it knew of that group.
 	Begun bool
 	// Carried, if not nil, is the result of Group.Carry in the last process. The caller has found that lease still
 	// running after that process had exited, and continues its incarnation.
 	Carried *Carried
-	// Heir marks the preferred first leader: this node already owns the group's addresses.
-	Heir bool
-	// Held starts the group in a start-up hold: this node neither campaigns nor owns until Unhold.
-	Held bool
+	// FirstLeader marks the preferred first leader: this node already owns the group's addresses.
+	FirstLeader bool
+	// StartupHold starts the group in a start-up hold: this node neither campaigns nor owns until EndStartupHold.
+	StartupHold bool
 	// First is the state before the first log entry. Nil means an empty state.
 	First *state.State
 	// Beats, if not nil, coalesces the group's heartbeats with those of other groups.
@@ -130,8 +130,8 @@ func Open(p Options) (*Group, error) {
 	}
 	f := newFence(p.Self, p.Now, p.Heartbeat.Promise(), lease.Length(p.Heartbeat.Counted()), term, p.Sink)
 	f.version = p.Version
-	f.fencedOut = p.Barred
-	f.startupHold = p.Held
+	f.fencedOut = p.FencedOut
+	f.startupHold = p.StartupHold
 	f.pair = pairing{vote: p.Vote, lateness: p.Lateness, contactAt: p.Now()}
 	if p.Begun {
 		f.promise = lease.NewPromise(p.Now()-p.Heartbeat.Promise(), p.Heartbeat.Promise(), term) // already expired
@@ -143,7 +143,7 @@ func Open(p Options) (*Group, error) {
 	g := &Group{
 		name: p.Name, self: p.Self, log: log, now: p.Now, changed: p.Changed,
 		logs: p.Logs, peers: p.Peers, siblings: p.Siblings, rush: p.Rush,
-		election: electionOptions{order: p.Order, reserve: p.Reserve, bootstrapped: p.Begun, preferred: p.Heir},
+		election: electionOptions{order: p.Order, reserve: p.Reserve, bootstrapped: p.Begun, preferred: p.FirstLeader},
 		beats:    beatOptions{sender: p.Beats, lateness: p.Lateness},
 		disk:     diskOptions{try: p.TryDisk, replaceable: p.Replaceable},
 		wake:     newWakeups(),

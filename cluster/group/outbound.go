@@ -201,7 +201,7 @@ func (o *outbound) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, 
 	return o.call(id, target, wireInstallSnapshot, args, resp, data, o.timeout()+min(time.Duration(args.Size)*time.Second/slowestLink, snapshotTimeout))
 }
 
-// TimeoutNow implements raft.Transport. The message is never sent; see Group.Released.
+// TimeoutNow implements raft.Transport. The message is never sent; see Group.HandleRelease.
 func (o *outbound) TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.TimeoutNowRequest, *raft.TimeoutNowResponse) error {
 	return errNotReleased
 }

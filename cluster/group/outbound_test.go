@@ -114,7 +114,7 @@ func serveOne(conn net.Conn) {
 			rpc.Respond(&raft.RequestPreVoteResponse{Granted: true}, nil)
 		}
 	}()
-	in.serve(conn, Speaker{})
+	in.serve(conn, Sender{})
 	close(in.consumer)
 }
 

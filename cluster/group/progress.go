@@ -4,12 +4,12 @@ import "github.com/raftvip/raftvip/internal/transport/identity"
 
 // progress records what other nodes have on disk in one group, so that a rollback is detected.
 type progress struct {
-	holders *identity.Holders
+	holders *identity.Incarnations
 	group   string // "" for the default group
 }
 
 // record does nothing if p is nil.
-func (p *progress) record(node Speaker, at identity.Position) {
+func (p *progress) record(node Sender, at identity.Position) {
 	switch {
 	case p == nil:
 	case p.group == "":

@@ -1,9 +1,9 @@
 package group
 
-// Current reports whether State reflects every change that was acknowledged so far. That requires a
+// UpToDate reports whether State reflects every change that was acknowledged so far. That requires a
 // lease, unless this node is a majority alone: a leader that was frozen or partitioned may have been
 // replaced without knowing it (Raft thesis, 6.4.1).
-func (g *Group) Current() bool {
+func (g *Group) UpToDate() bool {
 	term, until := g.fence.until()
 	if g.now() < until {
 		return true

@@ -168,7 +168,7 @@ func TestStandInPromisesNothing(t *testing.T) {
 	if !fromStandIn(r.ask(entries(2, "b")).Response.(*raft.AppendEntriesResponse)) {
 		t.Error("an acknowledgement is not marked")
 	}
-	if got := r.trans.receiveBeat(Speaker{ID: "b"}, "b", 2); got.Verdict != beat.Unheard {
+	if got := r.trans.receiveBeat(Sender{ID: "b"}, "b", 2); got.Verdict != beat.Unheard {
 		t.Errorf("beat: %+v", got)
 	}
 	if r.fence.releaseReceived(2, 1); r.fence.renewPromise(2, 1, "b") {

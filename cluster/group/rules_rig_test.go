@@ -68,7 +68,7 @@ func (g *rigGroup) fault() string {
 
 func (g *rigGroup) exchangeBeat(node, address string, term uint64) (beat.Result, error) {
 	if g.exchange == nil {
-		return beat.Result{}, beat.ErrOrdinary
+		return beat.Result{}, beat.ErrSendAlone
 	}
 	return g.exchange(node, address, term)
 }

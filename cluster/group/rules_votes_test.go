@@ -138,7 +138,7 @@ func TestPromiseIsMadeToAProcessNotToItsClone(t *testing.T) {
 	r := newRig(t, 1).awake()
 	as := func(boot string, command any) raft.RPCResponse {
 		answers := make(chan raft.RPCResponse, 1)
-		r.net.consumer <- raft.RPC{Command: command, RespChan: answers, Reader: &senderReader{from: Speaker{ID: "b", Boot: boot}}}
+		r.net.consumer <- raft.RPC{Command: command, RespChan: answers, Reader: &senderReader{from: Sender{ID: "b", Boot: boot}}}
 		return <-answers
 	}
 	as("1111111111111111", entries(2, "b"))

@@ -26,7 +26,7 @@ func TestTakeoverComesBeforeOtherWork(t *testing.T) {
 		target.rush.Extend(otherGroups)
 		done := s.handOver(owner, others[0])
 		s.advance(otherGroups - time.Millisecond)
-		if standing := target.group.Standing(); standing.LeaseUntil <= others[0].now() {
+		if standing := target.group.Status(); standing.LeaseUntil <= others[0].now() {
 			t.Errorf("no lease: %+v", standing)
 		}
 		check("during the takeover", false)
@@ -48,7 +48,7 @@ func TestFirstAppendYieldsToTheTakeover(t *testing.T) {
 		target.rush.Extend(length)
 		done := s.handOver(owner, others[0])
 		s.advance(length / 5)
-		if standing := target.group.Standing(); standing.LeaseUntil <= others[0].now() || appended() {
+		if standing := target.group.Status(); standing.LeaseUntil <= others[0].now() || appended() {
 			t.Errorf("early in the lease: %+v, appended %t", standing, appended())
 		}
 		if s.advance(length / 5); !appended() {

@@ -98,7 +98,7 @@ func (t *leaseTransport) answer(id string, term, index uint64, sent time.Duratio
 		t.matched[id] = matched{term, index}
 		if committed := min(index, t.group.logView().commit); committed > t.stored[id] {
 			t.stored[id] = committed
-			t.acked.Load().record(Speaker{ID: id}, identity.Position{Index: committed})
+			t.acked.Load().record(Sender{ID: id}, identity.Position{Index: committed})
 		}
 	}
 	return nil

@@ -43,7 +43,7 @@ func (t *leaseTransport) requestVote(id raft.ServerID, target raft.ServerAddress
 	}
 	granted := err == nil && resp.Granted && resp.Term == args.Term
 	if granted {
-		t.acked.Load().record(Speaker{ID: string(id)}, identity.Position{Term: args.Term})
+		t.acked.Load().record(Sender{ID: string(id)}, identity.Position{Term: args.Term})
 	}
 	if granted && bytes.Equal(resp.Peers, votePromised) {
 		t.fence.acknowledged(args.Term, string(id), sent)

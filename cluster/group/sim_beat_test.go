@@ -49,12 +49,12 @@ func (c *simConn) exchange(b []byte) {
 		return
 	}
 	var r beat.Replier
-	reply, err := r.Reply(b, func(l beat.Led) beat.Result {
+	reply, err := r.Reply(b, func(l beat.GroupTerm) beat.Result {
 		seat := c.to.seat(l.Group)
 		if seat == nil {
 			return beat.Result{Verdict: beat.Failed, Why: "no such group here"}
 		}
-		return seat.group.Beaten(c.from.speaker(), c.from.address, l.Term)
+		return seat.group.HandleHeartbeat(c.from.speaker(), c.from.address, l.Term)
 	})
 	if err != nil || !n.carry(c.to, c.from) {
 		return

@@ -75,7 +75,7 @@ func failovers(t *testing.T, nodes int, hb time.Duration, n int, fault func(*sim
 		for range n {
 			s.advance(time.Duration(s.rng.Int64N(int64(hb))))
 			owner := s.owner()
-			term := owner.proc.group.Standing().Term
+			term := owner.proc.group.Status().Term
 			best := s.hosts[0]
 			if best == owner {
 				best = s.hosts[1]
@@ -92,7 +92,7 @@ func failovers(t *testing.T, nodes int, hb time.Duration, n int, fault func(*sim
 				return winner != nil
 			})
 			gaps = append(gaps, float64(owner.trueNow()-began)/float64(hb))
-			if winner == best && winner.proc.group.Standing().Term == term+1 {
+			if winner == best && winner.proc.group.Status().Term == term+1 {
 				bestFirst++
 			}
 			s.net.healAll()

@@ -218,7 +218,7 @@ func (t *simTransport) Close() error { return nil }
 
 // deliver gives a request to the process and waits for its answer, as
 // raft.NetworkTransport does: heartbeats go to their handler.
-func (t *simTransport) deliver(from Speaker, command any, reader io.Reader) (any, error) {
+func (t *simTransport) deliver(from Sender, command any, reader io.Reader) (any, error) {
 	answers := make(chan raft.RPCResponse, 1)
 	rpc := raft.RPC{Command: command, Reader: &senderReader{Reader: reader, from: from}, RespChan: answers}
 	t.mu.Lock()
@@ -338,7 +338,7 @@ func (p simPeers) CallPrepare(ctx context.Context, _, address string, r Release)
 		if !to.group.fence.isLeader(r.Term, p.seat.proc.speaker().Key()) {
 			return nil, state.Refuse(state.CodeNotLeader, "", "this voter does not follow the sender")
 		}
-		return nil, to.group.Prepared(r)
+		return nil, to.group.HandlePrepare(r)
 	})
 	return err
 }
@@ -352,7 +352,7 @@ func (p simPeers) CallRelease(ctx context.Context, _, address string, r Release)
 		if !to.group.fence.isLeader(r.Term, p.seat.proc.speaker().Key()) {
 			return nil, state.Refuse(state.CodeNotLeader, "", "this voter does not follow the sender")
 		}
-		return nil, to.group.Released(r)
+		return nil, to.group.HandleRelease(r)
 	})
 	return err
 }
@@ -362,7 +362,7 @@ func (p simPeers) CallRebind(ctx context.Context, _, address string, r Release) 
 		if !to.group.fence.isLeader(r.Term, p.seat.proc.speaker().Key()) {
 			return nil, state.Refuse(state.CodeNotLeader, "", "this voter does not follow the sender")
 		}
-		if !to.group.Rebound(r, p.seat.proc.speaker().Key()) {
+		if !to.group.HandleRenewal(r, p.seat.proc.speaker().Key()) {
 			return nil, state.Refuse(state.CodeNotLeader, "", "this voter has taken part in a later term")
 		}
 		return nil, nil

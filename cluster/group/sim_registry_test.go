@@ -222,7 +222,7 @@ func (p *simProc) reconcileGroups(ctx context.Context) {
 		p.dawdle()
 		for _, s := range p.all() {
 			_, named := known.Groups[s.id]
-			if !known.Founded() || !named && s != p.simSeat || !s.group.Standing().Leading {
+			if !known.Founded() || !named && s != p.simSeat || !s.group.Status().Leading {
 				continue
 			}
 			bounded, cancel := context.WithTimeout(ctx, time.Second)
@@ -253,19 +253,19 @@ func (s *simSeat) letGo(ctx context.Context, known *state.State, list uint64) {
 	if version == 0 || without != ownersWord && !s.released(version, known.LeavingAddresses(s.id)) {
 		return
 	}
-	standing := s.group.Standing()
+	standing := s.group.Status()
 	if !standing.Leading {
 		return
 	}
 	free := state.Command{Free: &state.FreeCommand{Group: s.id, Version: version}}
-	if s.proc.group.Standing().Leading {
+	if s.proc.group.Status().Leading {
 		_ = s.proc.freed(ctx, free)
 		return
 	}
 	_, address := s.proc.group.Leader()
 	// An error is a word that was not heard, or that is not news.
 	_, _ = s.call(ctx, address, func(to *simSeat) (any, error) {
-		if !to.group.Speaks(standing.Term, s.proc.speaker().Key()) {
+		if !to.group.Follows(standing.Term, s.proc.speaker().Key()) {
 			return nil, state.Refuse(state.CodeNotLeader, "", "this node does not follow the sender")
 		}
 		return nil, to.proc.freed(ctx, free)

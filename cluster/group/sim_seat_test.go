@@ -149,7 +149,7 @@ func (s *simSeat) turn() (next time.Duration) {
 		list, version = s.list()
 		s.dawdle()
 	}
-	standing := s.group.Standing()
+	standing := s.group.Status()
 	if without != listAfterLease {
 		s.dawdle()
 		list, version = s.list()

@@ -77,7 +77,7 @@ func (g *Group) establishTimeout() time.Duration {
 // awaitLease returns true once this leader has a lease in term, and false if leadership or ctx ends
 // first.
 func (g *Group) awaitLease(ctx context.Context, term uint64) bool {
-	if g.Standing().Obstacle == "" { // otherwise the status would go on showing it
+	if g.Status().Obstacle == "" { // otherwise the status would go on showing it
 		select {
 		case <-g.rush.Over():
 		case <-ctx.Done():

@@ -13,9 +13,9 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 )
 
-// Prepared is the voter's side of Prepare. The target of the transfer refuses if it would not
+// HandlePrepare is the voter's side of Prepare. The target of the transfer refuses if it would not
 // campaign, or could not win.
-func (g *Group) Prepared(r Release) error {
+func (g *Group) HandlePrepare(r Release) error {
 	if r.To == g.self {
 		if err := g.checkCanCampaign(r.Term); err != nil {
 			return err
@@ -109,10 +109,10 @@ func (l *lastRelease) get() (r Release, at time.Duration) {
 	return l.release, l.at
 }
 
-// Released is the voter's side of a leadership transfer. The target campaigns at once: the release
+// HandleRelease is the voter's side of a leadership transfer. The target campaigns at once: the release
 // takes the place of TimeoutNow. If the target cannot campaign, its promise still ends, and it
 // returns the reason. The leader then withdraws the release without waiting for an election.
-func (g *Group) Released(r Release) error {
+func (g *Group) HandleRelease(r Release) error {
 	if r.Unanswered && g.fence.wasAway() {
 		return nil // the fault was this voter's, and the leader will withdraw the release
 	}
@@ -137,8 +137,8 @@ func (g *Group) Released(r Release) error {
 	return nil
 }
 
-// Rebound is the voter's side of withdrawing a release: it renews the promise, or returns false.
-func (g *Group) Rebound(r Release, from string) bool {
+// HandleRenewal is the voter's side of withdrawing a release: it renews the promise, or returns false.
+func (g *Group) HandleRenewal(r Release, from string) bool {
 	// In a later term Raft may be writing its vote for the target, which a promise would withhold.
 	return g.trans.group.logView().term <= r.Term && g.trans.group.termSaved() && g.fence.renewPromise(r.Term, r.Seq, from)
 }

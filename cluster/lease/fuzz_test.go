@@ -20,7 +20,7 @@ func FuzzLedger(f *testing.F) {
 			voter string
 			ends  time.Duration
 		}
-		var l Ledger
+		var l Acks
 		var revoked, seq uint64
 		good := map[uint64][]said{}          // evidence that may count, by term
 		free := map[uint64]map[string]bool{} // who was told "released" and not bound again
@@ -47,7 +47,7 @@ func FuzzLedger(f *testing.F) {
 					free[term] = map[string]bool{"b": true, "c": true, "d": true, "e": true}
 				}
 			case 3:
-				if l.Bind(term, uint64(arg)%4, who, sent, length) {
+				if l.Renewed(term, uint64(arg)%4, who, sent, length) {
 					if term <= revoked || uint64(arg)%4 != seq || !free[term][who] {
 						t.Fatalf("%s is bound again in term %d by release %d, the last is %d", who, term, arg%4, seq)
 					}
@@ -114,15 +114,15 @@ func FuzzPromise(f *testing.F) {
 				newest = term
 				was, _ := p.Holder()
 				p.Heard(now, term, leader)
-				if id, in := p.Holder(); id == leader && in == term && (was != id || p.Bound(now, "x") == length) {
+				if id, in := p.Holder(); id == leader && in == term && (was != id || p.Remaining(now, "x") == length) {
 					owed, holder = max(owed, now+length), leader
 				}
 			case 1:
 				newest = max(newest, term)
-				before := p.Bound(now, "x")
+				before := p.Remaining(now, "x")
 				p.Release(term, seq)
 				switch {
-				case p.Bound(now, "x") >= before:
+				case p.Remaining(now, "x") >= before:
 				case term < newest && holder != "":
 					// It frees whom it was given in that term or before, and no other.
 					if _, in := p.Holder(); in > term {
@@ -135,7 +135,7 @@ func FuzzPromise(f *testing.F) {
 					owed, holder = 0, ""
 				}
 			case 2:
-				if !p.Rebind(now, term, seq, newest, leader) {
+				if !p.Renew(now, term, seq, newest, leader) {
 					continue
 				}
 				if newest > term {
@@ -146,7 +146,7 @@ func FuzzPromise(f *testing.F) {
 			case 4:
 				// The fence asks only if it is free to, and no newer term is known. Whoever
 				// leads a term in this test was also the one that was voted for.
-				if term < newest || p.Bound(now, leader) > 0 {
+				if term < newest || p.Remaining(now, leader) > 0 {
 					continue
 				}
 				newest = term
@@ -157,13 +157,13 @@ func FuzzPromise(f *testing.F) {
 					owed, holder = max(owed, now+length), leader
 				}
 			}
-			if got := p.Bound(now, "x"); now < owed && got < owed-now {
+			if got := p.Remaining(now, "x"); now < owed && got < owed-now {
 				t.Fatalf("op %d term %d: bound for %d, owed for %d", op, term, got, owed-now)
 			}
-			if got := p.Bound(now, "x"); got > length {
+			if got := p.Remaining(now, "x"); got > length {
 				t.Fatalf("bound for %d", got)
 			}
-			if holder != "" && now < owed && p.Bound(now, holder) > 0 {
+			if holder != "" && now < owed && p.Remaining(now, holder) > 0 {
 				t.Fatalf("does not help %s, whom it follows", holder)
 			}
 		}

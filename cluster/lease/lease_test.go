@@ -42,7 +42,7 @@ func TestLeaseNeedsAMajorityOfVoters(t *testing.T) {
 		{"no voters", "a", nil, acks{"b": 999 * ms}, 0},
 		{"no evidence from the future", "a", []string{"a", "b", "c"}, acks{"b": now + time.Hour}, now + length},
 	} {
-		var l Ledger
+		var l Acks
 		for v, at := range c.acks {
 			l.Acknowledge(3, v, at, length)
 		}
@@ -54,8 +54,8 @@ func TestLeaseNeedsAMajorityOfVoters(t *testing.T) {
 
 func TestLedgerIgnoresOlderTermsAndOlderAcknowledgements(t *testing.T) {
 	voters := []string{"a", "b", "c"}
-	until := func(l *Ledger, term uint64) time.Duration { return l.Until(term, 100*ms, "a", voters, 90*ms) }
-	var l Ledger
+	until := func(l *Acks, term uint64) time.Duration { return l.Until(term, 100*ms, "a", voters, 90*ms) }
+	var l Acks
 	l.Acknowledge(3, "b", 50*ms, 90*ms)
 	if l.Acknowledge(2, "c", 60*ms, 90*ms) {
 		t.Error("evidence of an older term counts")
@@ -81,7 +81,7 @@ func TestLedgerIgnoresOlderTermsAndOlderAcknowledgements(t *testing.T) {
 	if until(&l, 4) != 0 {
 		t.Error("revoking an older term revived a newer one")
 	}
-	var alone Ledger
+	var alone Acks
 	alone.Revoke(5)
 	if got := alone.Until(5, 100*ms, "a", []string{"a"}, 90*ms); got != 0 {
 		t.Errorf("a lone voter's revoked term has a lease: %v", got)
@@ -91,7 +91,7 @@ func TestLedgerIgnoresOlderTermsAndOlderAcknowledgements(t *testing.T) {
 // A changed promise counts only with what was heard under it.
 func TestLedgerUsesTheLengthInForceAtSendTime(t *testing.T) {
 	voters := []string{"a", "b", "c"}
-	var l Ledger
+	var l Acks
 	until := func(now, length time.Duration) time.Duration { return l.Until(3, now, "a", voters, length) }
 	l.Acknowledge(3, "b", 100*ms, 90*ms)
 	if got := until(150*ms, 9000*ms); got != 190*ms {
@@ -122,7 +122,7 @@ func TestLedgerUsesTheLengthInForceAtSendTime(t *testing.T) {
 
 func TestLedgerNeedsNewPromisesAfterARelease(t *testing.T) {
 	voters := []string{"a", "b", "c"}
-	var l Ledger
+	var l Acks
 	l.Acknowledge(3, "b", 50*ms, 90*ms)
 	until := func() time.Duration { return l.Until(3, 200*ms, "a", voters, 90*ms) }
 	first := l.Release(3, []string{"b", "c"})
@@ -136,16 +136,16 @@ func TestLedgerNeedsNewPromisesAfterARelease(t *testing.T) {
 	if second <= first {
 		t.Errorf("releases %d and %d do not grow", first, second)
 	}
-	if l.Bind(3, first, "b", 70*ms, 90*ms) || until() != 0 {
+	if l.Renewed(3, first, "b", 70*ms, 90*ms) || until() != 0 {
 		t.Error("a voter that took the first release back counts after the second")
 	}
-	if l.Bind(2, second, "b", 70*ms, 90*ms) || l.Bind(4, second, "b", 70*ms, 90*ms) || l.Bind(3, second, "x", 70*ms, 90*ms) {
+	if l.Renewed(2, second, "b", 70*ms, 90*ms) || l.Renewed(4, second, "b", 70*ms, 90*ms) || l.Renewed(3, second, "x", 70*ms, 90*ms) {
 		t.Error("bound in another term, or who was never told")
 	}
-	if seq, who := l.Unbound(3); seq != second || !slices.Equal(who, []string{"b", "c"}) {
+	if seq, who := l.AwaitingRenewal(3); seq != second || !slices.Equal(who, []string{"b", "c"}) {
 		t.Errorf("unbound: %v of release %d", who, seq)
 	}
-	if !l.Bind(3, second, "b", 80*ms, 90*ms) || until() != 170*ms {
+	if !l.Renewed(3, second, "b", 80*ms, 90*ms) || until() != 170*ms {
 		t.Errorf("bound again: lease until %v, want 170 ms", until())
 	}
 	if l.Acknowledge(3, "c", 190*ms, 90*ms) || until() != 170*ms {
@@ -155,10 +155,10 @@ func TestLedgerNeedsNewPromisesAfterARelease(t *testing.T) {
 		t.Error("who is bound again does not count")
 	}
 	l.Revoke(3)
-	if l.Bind(3, second, "c", 190*ms, 90*ms) || until() != 0 {
+	if l.Renewed(3, second, "c", 190*ms, 90*ms) || until() != 0 {
 		t.Error("binding revived a revoked term")
 	}
-	if _, who := l.Unbound(3); who != nil {
+	if _, who := l.AwaitingRenewal(3); who != nil {
 		t.Errorf("%v to be bound in a revoked term", who)
 	}
 }
@@ -174,7 +174,7 @@ func TestVoteStartsAPromiseToTheCandidate(t *testing.T) {
 	if p.Voted(109*ms, 4, "b") {
 		t.Error("promised b something while bound to a")
 	}
-	if !p.Voted(110*ms, 4, "b") || p.Bound(120*ms, "c") != 90*ms || p.Bound(120*ms, "b") > 0 {
+	if !p.Voted(110*ms, 4, "b") || p.Remaining(120*ms, "c") != 90*ms || p.Remaining(120*ms, "b") > 0 {
 		t.Error("voted for b, and is not bound to it for a whole length")
 	}
 	if p.Voted(300*ms, 4, "c") {
@@ -182,7 +182,7 @@ func TestVoteStartsAPromiseToTheCandidate(t *testing.T) {
 	}
 	// b has lost: the winner of that term counts on this voter.
 	p.Heard(150*ms, 4, "c")
-	if p.Bound(160*ms, "b") <= 0 || p.Bound(160*ms, "c") > 0 {
+	if p.Remaining(160*ms, "b") <= 0 || p.Remaining(160*ms, "c") > 0 {
 		t.Error("not bound to the leader of the term")
 	}
 	p.Heard(170*ms, 4, "b")
@@ -192,7 +192,7 @@ func TestVoteStartsAPromiseToTheCandidate(t *testing.T) {
 	p = free()
 	p.Voted(110*ms, 4, "b")
 	p.Release(4, 1)
-	if p.Bound(120*ms, "c") > 0 {
+	if p.Remaining(120*ms, "c") > 0 {
 		t.Error("not freed by the release of the node that it voted for")
 	}
 	if p.Voted(130*ms, 4, "b") {
@@ -212,7 +212,7 @@ func TestPromiseLastsOneTimeoutAfterStartOrHeartbeat(t *testing.T) {
 	const length = 100 * ms
 	p := NewPromise(0, length, 3)
 	for _, c := range []string{"a", "b"} {
-		if got := p.Bound(40*ms, c); got != 60*ms {
+		if got := p.Remaining(40*ms, c); got != 60*ms {
 			t.Errorf("after start: bound for %v towards %s", got, c)
 		}
 	}
@@ -221,7 +221,7 @@ func TestPromiseLastsOneTimeoutAfterStartOrHeartbeat(t *testing.T) {
 		t.Errorf("bound by %s in a term older than the one at start", id)
 	}
 	p.Heard(90*ms, 3, "a")
-	if p.Bound(120*ms, "b") != 70*ms || p.Bound(120*ms, "a") > 0 {
+	if p.Remaining(120*ms, "b") != 70*ms || p.Remaining(120*ms, "a") > 0 {
 		t.Error("not bound to a and to nobody else")
 	}
 	p.Heard(100*ms, 2, "b")
@@ -230,11 +230,11 @@ func TestPromiseLastsOneTimeoutAfterStartOrHeartbeat(t *testing.T) {
 	}
 	p.SetLength(10 * ms)
 	p.Heard(110*ms, 3, "a")
-	if got := p.Bound(110*ms, "b"); got != 80*ms {
+	if got := p.Remaining(110*ms, "b"); got != 80*ms {
 		t.Errorf("a running promise was shortened to %v", got)
 	}
 	p.Heard(150*ms, 4, "b")
-	if p.Bound(150*ms, "a") != 40*ms || p.Bound(150*ms, "b") > 0 {
+	if p.Remaining(150*ms, "a") != 40*ms || p.Remaining(150*ms, "b") > 0 {
 		t.Error("a newer term does not take the promise")
 	}
 }
@@ -244,34 +244,34 @@ func TestReleaseEndsThePromiseOfItsTerm(t *testing.T) {
 	p := NewPromise(0, length, 1)
 	p.Heard(0, 5, "a")
 	p.Release(4, 9)
-	if p.Bound(10*ms, "b") <= 0 {
+	if p.Remaining(10*ms, "b") <= 0 {
 		t.Error("freed by an older term")
 	}
 	p.Release(5, 1)
-	if p.Bound(10*ms, "b") > 0 {
+	if p.Remaining(10*ms, "b") > 0 {
 		t.Error("not freed")
 	}
 	p.Heard(20*ms, 5, "a")
-	if p.Bound(20*ms, "b") > 0 {
+	if p.Remaining(20*ms, "b") > 0 {
 		t.Error("a heartbeat of the released term bound again")
 	}
-	if p.Rebind(30*ms, 5, 1, 6, "a") {
+	if p.Renew(30*ms, 5, 1, 6, "a") {
 		t.Error("bound again after helping a later term")
 	}
-	if !p.Rebind(30*ms, 5, 1, 5, "a") || p.Bound(30*ms, "b") != length {
+	if !p.Renew(30*ms, 5, 1, 5, "a") || p.Remaining(30*ms, "b") != length {
 		t.Error("not bound again")
 	}
 	p.Heard(50*ms, 5, "a")
-	if p.Bound(50*ms, "b") != length {
+	if p.Remaining(50*ms, "b") != length {
 		t.Error("a heartbeat does not bind after the release was taken back")
 	}
 	p.Release(6, 1)
-	if p.Rebind(60*ms, 5, 1, 5, "a") {
+	if p.Renew(60*ms, 5, 1, 5, "a") {
 		t.Error("says that it is bound in term 5, while the release of term 6 keeps it free")
 	}
 	fresh := NewPromise(0, length, 5)
 	fresh.Release(5, 1)
-	if fresh.Bound(10*ms, "b") > 0 {
+	if fresh.Remaining(10*ms, "b") > 0 {
 		t.Error("a voter that has just started is not freed by the newest leader it can have followed")
 	}
 }
@@ -281,23 +281,23 @@ func TestWithdrawnReleaseDoesNotEndAPromise(t *testing.T) {
 	p := NewPromise(0, length, 1)
 	p.Heard(0, 5, "a")
 	// The request to be bound again overtakes the release that it takes back.
-	if !p.Rebind(10*ms, 5, 1, 5, "a") {
+	if !p.Renew(10*ms, 5, 1, 5, "a") {
 		t.Fatal("refused")
 	}
 	p.Release(5, 1)
-	if p.Bound(20*ms, "b") <= 0 {
+	if p.Remaining(20*ms, "b") <= 0 {
 		t.Error("freed by a release that was taken back before")
 	}
 	p.Release(5, 2)
-	if p.Bound(20*ms, "b") > 0 {
+	if p.Remaining(20*ms, "b") > 0 {
 		t.Error("not freed by the next release")
 	}
-	if p.Rebind(30*ms, 5, 1, 5, "a") {
+	if p.Renew(30*ms, 5, 1, 5, "a") {
 		t.Error("bound again by an answer to an earlier release")
 	}
 	p.Release(5, 1)
 	p.Heard(40*ms, 5, "a")
-	if p.Bound(40*ms, "b") > 0 {
+	if p.Remaining(40*ms, "b") > 0 {
 		t.Error("bound in a released term")
 	}
 }
@@ -307,7 +307,7 @@ func TestOnlyTheTermsLeaderEndsAPromise(t *testing.T) {
 	p := NewPromise(0, 100*ms, 4)
 	speaks := func(term uint64, who string, want bool) {
 		t.Helper()
-		if got := p.Speaks(term, who); got != want {
+		if got := p.IsLeader(term, who); got != want {
 			t.Errorf("%s in term %d speaks: %v", who, term, got)
 		}
 	}

@@ -20,10 +20,10 @@ func Length(promise time.Duration) time.Duration {
 	return time.Duration(float64(promise) * Margin)
 }
 
-// A Ledger is a leader's record of its voters' acknowledgements, from which it computes the end of
-// its lease. The zero Ledger is ready to use and grants no lease. It is not safe for concurrent
+// Acks is a leader's record of its voters' acknowledgements, from which it computes the end of
+// its lease. The zero Acks is ready to use and grants no lease. It is not safe for concurrent
 // use.
-type Ledger struct {
+type Acks struct {
 	// term is the term of the acknowledgements.
 	term uint64
 	// newest holds the newest acknowledgement of each voter.
@@ -32,7 +32,7 @@ type Ledger struct {
 	releasedVoters map[string]bool
 	// revoked is the newest revoked term. No acknowledgement up to that term counts again.
 	revoked uint64
-	// released is set from Release until Bind. The current term has no lease meanwhile.
+	// released is set from Release until Renewed. The current term has no lease meanwhile.
 	released bool
 	// releases counts the calls of Release.
 	releases uint64
@@ -54,7 +54,7 @@ type ack struct {
 // Each acknowledgement has its own length. A voter that learns of a longer promise length applies
 // it only to later requests. A voter that learns of a shorter one keeps the promise that is
 // running.
-func (l *Ledger) Acknowledge(term uint64, voter string, sent, length time.Duration) bool {
+func (l *Acks) Acknowledge(term uint64, voter string, sent, length time.Duration) bool {
 	if term <= l.revoked || term < l.term {
 		return false
 	}
@@ -80,7 +80,7 @@ func (l *Ledger) Acknowledge(term uint64, voter string, sent, length time.Durati
 
 // Shorten limits the lease that each recorded acknowledgement supports to length. The leader calls
 // it when it has assumed longer promises than the voters made.
-func (l *Ledger) Shorten(length time.Duration) {
+func (l *Acks) Shorten(length time.Duration) {
 	for voter, e := range l.newest {
 		l.newest[voter] = ack{e.sent, min(e.lasts, length)}
 	}
@@ -89,7 +89,7 @@ func (l *Ledger) Shorten(length time.Duration) {
 // Until returns the end of the lease in term: the latest instant that a majority of voters
 // supports. If self is a voter, it counts as having acknowledged at now, for length. Zero means no
 // lease.
-func (l *Ledger) Until(term uint64, now time.Duration, self string, voters []string, length time.Duration) time.Duration {
+func (l *Acks) Until(term uint64, now time.Duration, self string, voters []string, length time.Duration) time.Duration {
 	if term <= l.revoked || len(voters) == 0 {
 		return 0
 	}
@@ -116,17 +116,17 @@ func (l *Ledger) Until(term uint64, now time.Duration, self string, voters []str
 }
 
 // Revoke permanently ends the lease of term and of all older terms. Late replies cannot revive it.
-func (l *Ledger) Revoke(term uint64) {
+func (l *Acks) Revoke(term uint64) {
 	if term > l.revoked {
 		l.revoked = term
 	}
 }
 
 // Release gives up the lease of term and returns the sequence number of this release.
-// Acknowledgements from the given voters do not count until they renew their promise (see Bind).
+// Acknowledgements from the given voters do not count until they renew their promise (see Renewed).
 // The leader must call Release before it sends the release to any voter, and must send it to these
 // voters only.
-func (l *Ledger) Release(term uint64, voters []string) (seq uint64) {
+func (l *Acks) Release(term uint64, voters []string) (seq uint64) {
 	if term < l.term {
 		return 0
 	}
@@ -144,11 +144,11 @@ func (l *Ledger) Release(term uint64, voters []string) (seq uint64) {
 	return l.releases
 }
 
-// Bind records a renewed promise: voter has confirmed, in reply to a request sent at sent, that
+// Renewed records a renewed promise: voter has confirmed, in reply to a request sent at sent, that
 // release seq of term is withdrawn. The reply supports a lease of the given length, like any other
-// acknowledgement. Bind reports whether the reply counts. A reply about an earlier release does
+// acknowledgement. Renewed reports whether the reply counts. A reply about an earlier release does
 // not.
-func (l *Ledger) Bind(term, seq uint64, voter string, sent, length time.Duration) bool {
+func (l *Acks) Renewed(term, seq uint64, voter string, sent, length time.Duration) bool {
 	if term != l.term || term <= l.revoked || seq != l.releases || !l.releasedVoters[voter] {
 		return false
 	}
@@ -159,16 +159,16 @@ func (l *Ledger) Bind(term, seq uint64, voter string, sent, length time.Duration
 }
 
 // Withdraw lets term have a lease again after a release, from voters that were not released. The
-// released voters still do not count until Bind.
-func (l *Ledger) Withdraw(term uint64) {
+// released voters still do not count until Renewed.
+func (l *Acks) Withdraw(term uint64) {
 	if term == l.term {
 		l.released = false
 	}
 }
 
-// Unbound returns the released voters of term that have not renewed their promise, sorted, and the
+// AwaitingRenewal returns the released voters of term that have not renewed their promise, sorted, and the
 // sequence number of that release.
-func (l *Ledger) Unbound(term uint64) (seq uint64, voters []string) {
+func (l *Acks) AwaitingRenewal(term uint64) (seq uint64, voters []string) {
 	if term != l.term || term <= l.revoked {
 		return 0, nil
 	}
@@ -176,10 +176,10 @@ func (l *Ledger) Unbound(term uint64) (seq uint64, voters []string) {
 }
 
 // Released reports whether the lease of term was released and the release was not withdrawn.
-func (l *Ledger) Released(term uint64) bool { return term == l.term && l.released }
+func (l *Acks) Released(term uint64) bool { return term == l.term && l.released }
 
 // Newest returns the send time of the newest request that voter has acknowledged in term.
-func (l *Ledger) Newest(term uint64, voter string) (time.Duration, bool) {
+func (l *Acks) Newest(term uint64, voter string) (time.Duration, bool) {
 	if term != l.term {
 		return 0, false
 	}

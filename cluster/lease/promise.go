@@ -71,10 +71,10 @@ func (p *Promise) Voted(now time.Duration, term uint64, candidate string) bool {
 	return true
 }
 
-// Speaks reports whether leader is authorized to release the lease of term and to withdraw that
+// IsLeader reports whether leader is authorized to release the lease of term and to withdraw that
 // release: this voter follows it in that term, or was released by it. Any other sender is not the
 // leader, or is a leader that this voter has not heard from yet.
-func (p *Promise) Speaks(term uint64, leader string) bool {
+func (p *Promise) IsLeader(term uint64, leader string) bool {
 	if leader == "" {
 		return false
 	}
@@ -102,11 +102,11 @@ func (p *Promise) Release(term, seq uint64) {
 	p.holder, p.elected = "", false
 }
 
-// Rebind renews the promise to leader, which withdraws release seq of term and all earlier
-// releases. newest is the newest term that this voter has voted in or heard of. Rebind returns
+// Renew renews the promise to leader, which withdraws release seq of term and all earlier
+// releases. newest is the newest term that this voter has voted in or heard of. Renew returns
 // false if this voter has since helped a later term or received a later release. If it returns
 // true, the promise is running.
-func (p *Promise) Rebind(now time.Duration, term, seq, newest uint64, leader string) bool {
+func (p *Promise) Renew(now time.Duration, term, seq, newest uint64, leader string) bool {
 	r := release{term, seq}
 	if newest > term || p.term > term || r.before(p.released) {
 		return false
@@ -121,9 +121,9 @@ func (p *Promise) Rebind(now time.Duration, term, seq, newest uint64, leader str
 	return p.holder == leader && p.term == term
 }
 
-// Bound returns the remaining promise time, during which this voter must not help candidate. Zero
+// Remaining returns the remaining promise time, during which this voter must not help candidate. Zero
 // or less means that it may. The voter may always help the node that it already follows.
-func (p *Promise) Bound(now time.Duration, candidate string) time.Duration {
+func (p *Promise) Remaining(now time.Duration, candidate string) time.Duration {
 	if p.holder != "" && p.holder == candidate {
 		return 0
 	}

@@ -15,10 +15,10 @@ func TestPromiseIsToOneLeaderPerTerm(t *testing.T) {
 	if holder, _ := p.Holder(); holder != "x" {
 		t.Errorf("holder is %s, want x", holder)
 	}
-	if p.Bound(10*time.Second+2, "b") <= 0 {
+	if p.Remaining(10*time.Second+2, "b") <= 0 {
 		t.Error("this voter may help b while x counts on it")
 	}
-	if p.Rebind(10*time.Second+2, 4, 1, 4, "b") {
+	if p.Renew(10*time.Second+2, 4, 1, 4, "b") {
 		t.Error("says that b can count on it")
 	}
 	p.Heard(10*time.Second+3, 5, "b")

@@ -22,15 +22,15 @@ const (
 	MaxGroupName = 255
 	// MaxNodes is far above the cluster size that suits Raft.
 	MaxNodes = 64
-	// MaxRemoved is the number of removed nodes that are told why they are refused. Older ones are
+	// maxRemoved is the number of removed nodes that are told why they are refused. Older ones are
 	// forgotten and then treated as unknown peers.
-	MaxRemoved = 256
+	maxRemoved = 256
 	// MaxInstances and MaxAddresses apply to the whole cluster.
 	MaxInstances = 1024
 	MaxAddresses = 4096
-	// MaxTokens limits the number of join tokens, and MaxTokenUses the nodes that can join with one
+	// maxTokens limits the number of join tokens, and MaxTokenUses the nodes that can join with one
 	// token.
-	MaxTokens    = 256
+	maxTokens    = 256
 	MaxTokenUses = 100
 	// MaxInstanceName and MaxText limit an instance name and a history text, in bytes.
 	MaxInstanceName = 255
@@ -175,21 +175,21 @@ func (s *State) checkToken(t TokenRecord) error {
 	if t.Uses < 1 || t.Uses > MaxTokenUses {
 		return Refuse(CodeBadRequest, "", "token %s: must be valid for 1 to %d nodes", t.ID, MaxTokenUses)
 	}
-	if _, known := s.Tokens[t.ID]; !known && len(s.Tokens) >= MaxTokens {
+	if _, known := s.Tokens[t.ID]; !known && len(s.Tokens) >= maxTokens {
 		return Refuse(CodeBadRequest, `revoke some first, see "raftvip token list"`, "the cluster already has the maximum of %d join tokens", len(s.Tokens))
 	}
 	return nil
 }
 
-// forgetRemoved drops the oldest removed nodes beyond MaxRemoved.
+// forgetRemoved drops the oldest removed nodes beyond maxRemoved.
 func (s *State) forgetRemoved() {
-	if len(s.Removed) <= MaxRemoved {
+	if len(s.Removed) <= maxRemoved {
 		return
 	}
 	ids := slices.SortedFunc(maps.Keys(s.Removed), func(a, b string) int {
 		return cmp.Or(s.Removed[a].At.Compare(s.Removed[b].At), cmp.Compare(a, b))
 	})
-	for _, id := range ids[:len(ids)-MaxRemoved] {
+	for _, id := range ids[:len(ids)-maxRemoved] {
 		delete(s.Removed, id)
 	}
 }

@@ -25,13 +25,13 @@ func TestStateIsBounded(t *testing.T) {
 	long := strings.Repeat("x", 1<<20)
 
 	s := founded(2)
-	for i := range MaxRemoved + 10 {
+	for i := range maxRemoved + 10 {
 		now = now.Add(time.Second)
 		id := fmt.Sprintf("n%d-%08x", i, i)
 		s = must(s, Command{Join: &JoinCommand{Node: NodeRecord{ID: id, Name: fmt.Sprintf("n%d", i), Address: "192.0.2.9:1"}, Trusted: true, Level: 2}})
 		s = must(s, Command{RemoveNode: &id})
 	}
-	if _, first := s.Removed["n0-00000000"]; len(s.Removed) != MaxRemoved || first {
+	if _, first := s.Removed["n0-00000000"]; len(s.Removed) != maxRemoved || first {
 		t.Errorf("%d removed nodes, the first one still there: %v", len(s.Removed), first)
 	}
 
@@ -50,7 +50,7 @@ func TestStateIsBounded(t *testing.T) {
 	for i := range MaxNodes - 1 {
 		s = must(s, Command{Join: &JoinCommand{Node: NodeRecord{ID: fmt.Sprintf("n%d-%08x", i, i), Name: fmt.Sprintf("n%d", i), Address: fmt.Sprintf("192.0.2.9:%d", i+2)}, Trusted: true, Level: 2}})
 	}
-	for i := range MaxTokens {
+	for i := range maxTokens {
 		s = must(s, Command{PutToken: &TokenRecord{ID: fmt.Sprint(i), Hash: "x", Expires: now.Add(time.Hour), Uses: 1}})
 	}
 	good := Address{Prefix: netip.MustParsePrefix("192.0.2.10/24")}

@@ -16,37 +16,37 @@ type Command struct {
 	// for how to add a field.
 	Level int `json:"level,omitempty"`
 
-	Found      *Founding      `json:"found,omitempty"`
-	Join       *JoinCommand   `json:"join,omitempty"`
-	PutNode    *NodeRecord    `json:"put_node,omitempty"`
-	RemoveNode *string        `json:"remove_node,omitempty"` // node ID
-	Drain      *DrainCommand  `json:"drain,omitempty"`
-	Configure  *Configuration `json:"configure,omitempty"`
-	AddVIP     *VIPCommand    `json:"add_vip,omitempty"`
-	DelVIP     *netip.Addr    `json:"del_vip,omitempty"`
-	Heartbeat  *time.Duration `json:"heartbeat,omitempty"`
-	Settle     *struct{}      `json:"settle,omitempty"`
-	PutToken   *TokenRecord   `json:"put_token,omitempty"`
-	DropToken  *string        `json:"drop_token,omitempty"` // token ID
-	Move       *Move          `json:"move,omitempty"`
-	Note       *NoteCommand   `json:"note,omitempty"`
-	Raise      *RaiseCommand  `json:"raise,omitempty"`
-	List       *ListCommand   `json:"list,omitempty" level:"3"`
-	Free       *FreeCommand   `json:"free,omitempty" level:"3"`
-	Rotate     *RotateCommand `json:"rotate,omitempty" level:"6"`
-	Retire     *string        `json:"retire,omitempty" level:"6"` // fingerprint of the secret that stays
-	ForgetLost *struct{}      `json:"forget_lost,omitempty" level:"6"`
-	Tiebreak   *Tiebreak      `json:"tiebreak,omitempty" level:"7"`
-	Pair       *PairCommand   `json:"pair,omitempty" level:"7"`
-	Track      *TrackCommand  `json:"track,omitempty" level:"8"`
-	Set        *SetCommand    `json:"set,omitempty" level:"9"`
+	Found      *BootstrapCommand `json:"found,omitempty"`
+	Join       *JoinCommand      `json:"join,omitempty"`
+	PutNode    *NodeRecord       `json:"put_node,omitempty"`
+	RemoveNode *string           `json:"remove_node,omitempty"` // node ID
+	Drain      *DrainCommand     `json:"drain,omitempty"`
+	Configure  *Configuration    `json:"configure,omitempty"`
+	AddVIP     *VIPCommand       `json:"add_vip,omitempty"`
+	DelVIP     *netip.Addr       `json:"del_vip,omitempty"`
+	Heartbeat  *time.Duration    `json:"heartbeat,omitempty"`
+	Settle     *struct{}         `json:"settle,omitempty"`
+	PutToken   *TokenRecord      `json:"put_token,omitempty"`
+	DropToken  *string           `json:"drop_token,omitempty"` // token ID
+	Move       *Move             `json:"move,omitempty"`
+	Note       *NoteCommand      `json:"note,omitempty"`
+	Raise      *RaiseCommand     `json:"raise,omitempty"`
+	List       *ListCommand      `json:"list,omitempty" level:"3"`
+	Free       *FreeCommand      `json:"free,omitempty" level:"3"`
+	Rotate     *RotateCommand    `json:"rotate,omitempty" level:"6"`
+	Retire     *string           `json:"retire,omitempty" level:"6"` // fingerprint of the secret that stays
+	ForgetLost *struct{}         `json:"forget_lost,omitempty" level:"6"`
+	Tiebreak   *Tiebreak         `json:"tiebreak,omitempty" level:"7"`
+	Pair       *PairCommand      `json:"pair,omitempty" level:"7"`
+	Track      *TrackCommand     `json:"track,omitempty" level:"8"`
+	Set        *SetCommand       `json:"set,omitempty" level:"9"`
 
 	// Voters are the node IDs of the initial voters of any group that the command creates.
 	Voters []string `json:"voters,omitempty" level:"3,drop"`
 }
 
-// A Founding bootstraps a cluster with its initial state.
-type Founding struct {
+// A BootstrapCommand bootstraps a cluster with its initial state.
+type BootstrapCommand struct {
 	ClusterID string        `json:"cluster_id"`
 	Node      NodeRecord    `json:"node"`
 	Heartbeat time.Duration `json:"heartbeat"`
@@ -126,7 +126,7 @@ func (s *State) Apply(c Command, index uint64) (*State, error) {
 	case c.Found != nil:
 		err = n.found(*c.Found, c.At)
 	case s.Secret.Rotating && (c.Join != nil || c.PutToken != nil):
-		err = s.RefuseRotating() // a joining node would get only one of the two secrets
+		err = s.refuseRotating() // a joining node would get only one of the two secrets
 	case c.Join != nil:
 		err = n.join(*c.Join, c.At)
 	case c.PutNode != nil:
@@ -216,7 +216,7 @@ func (c Command) group() string {
 	return ""
 }
 
-func (s *State) found(f Founding, at time.Time) error {
+func (s *State) found(f BootstrapCommand, at time.Time) error {
 	if s.Founded() {
 		return Refuse(CodeAlreadyExists, "", "cluster %s exists already", s.ClusterID)
 	}
@@ -327,7 +327,7 @@ func (s *State) putNode(n NodeRecord) error {
 				"the name %s is taken by a member at %s", n.Name, other.Address)
 		}
 	}
-	n.Claim = max(n.Claim, s.Nodes[n.ID].Claim)
+	n.Generation = max(n.Generation, s.Nodes[n.ID].Generation)
 	s.Nodes[n.ID] = n
 	return nil
 }

@@ -23,7 +23,7 @@ type LostNode struct {
 
 // A Renewal holds the parameters of a recovery, which starts a new epoch from an old state.
 type Renewal struct {
-	Epoch identity.Epoch
+	Epoch identity.Recovery
 	At    time.Time
 	// Nodes are the members of the new epoch, with new node IDs. The first node starts the epoch
 	// and is its only initial voter.

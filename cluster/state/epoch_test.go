@@ -11,7 +11,7 @@ import (
 )
 
 func renewal(names ...string) Renewal {
-	r := Renewal{Epoch: identity.Epoch{}.Next(), At: time.Unix(1000, 0).UTC(), Reason: "recovered"}
+	r := Renewal{Epoch: identity.Recovery{}.Next(), At: time.Unix(1000, 0).UTC(), Reason: "recovered"}
 	for _, name := range names {
 		r.Nodes = append(r.Nodes, NodeRecord{ID: name + "-2", Name: name, Address: "10.0.0." + name[1:] + ":1"})
 	}
@@ -116,7 +116,7 @@ func TestRecoveryLeavesNoAddressInTwoGroups(t *testing.T) {
 // A cluster that worked at an older level begins its epoch at one that knows of them.
 func TestRecoveryRaisesAnOldFeatureLevel(t *testing.T) {
 	s := New()
-	s, err := s.Apply(Command{Found: &Founding{ClusterID: "c", Node: NodeRecord{ID: "n1", Name: "n1", Address: "10.0.0.1:1"}, Heartbeat: time.Second,
+	s, err := s.Apply(Command{Found: &BootstrapCommand{ClusterID: "c", Node: NodeRecord{ID: "n1", Name: "n1", Address: "10.0.0.1:1"}, Heartbeat: time.Second,
 		Instances: []Instance{{Name: "vi", Group: "a", Addresses: []Address{{Prefix: netip.MustParsePrefix("192.0.2.1/24")}}}}}}, 1)
 	if err != nil {
 		t.Fatal(err)

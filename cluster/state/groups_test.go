@@ -20,7 +20,7 @@ import (
 func grouped(t *testing.T) *groupedState {
 	t.Helper()
 	g := &groupedState{t: t, State: New()}
-	g.do(Command{Found: &Founding{ClusterID: "c", Node: NodeRecord{ID: "n1", Name: "n1", Address: "10.0.0.1:1"}, Heartbeat: time.Second, Level: FeatureLevel}})
+	g.do(Command{Found: &BootstrapCommand{ClusterID: "c", Node: NodeRecord{ID: "n1", Name: "n1", Address: "10.0.0.1:1"}, Heartbeat: time.Second, Level: FeatureLevel}})
 	for _, id := range []string{"n2", "n3"} {
 		g.do(Command{Join: &JoinCommand{Node: NodeRecord{ID: id, Name: id, Address: "10.0.0." + id[1:] + ":1"}, Trusted: true, Level: FeatureLevel}})
 	}
@@ -211,7 +211,7 @@ func TestNewGroupStartsWithTheClustersVoters(t *testing.T) {
 // programs; when the level is raised they become groups.
 func TestGroupsNeedTheirFeatureLevel(t *testing.T) {
 	s := New()
-	s, err := s.Apply(Command{Found: &Founding{ClusterID: "c", Node: NodeRecord{ID: "n1", Name: "n1", Address: "10.0.0.1:1"}, Heartbeat: time.Second, Level: 2}}, 1)
+	s, err := s.Apply(Command{Found: &BootstrapCommand{ClusterID: "c", Node: NodeRecord{ID: "n1", Name: "n1", Address: "10.0.0.1:1"}, Heartbeat: time.Second, Level: 2}}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -258,7 +258,7 @@ func TestGroupOwnsOnlyItsCommittedAddressList(t *testing.T) {
 		t.Errorf("an empty list: %v, %v", s.Instances, err)
 	}
 	refused := []Command{
-		{Found: &Founding{ClusterID: "c"}}, {PutNode: &NodeRecord{ID: "n"}}, {Configure: &Configuration{}},
+		{Found: &BootstrapCommand{ClusterID: "c"}}, {PutNode: &NodeRecord{ID: "n"}}, {Configure: &Configuration{}},
 		{Free: &FreeCommand{Group: "g1.1", Version: 9}}, {Drain: &DrainCommand{NodeID: "n"}}, {},
 	}
 	for _, c := range refused {
@@ -364,7 +364,7 @@ func TestGroupCommandChangesNoOtherState(t *testing.T) {
 	s := NewGroup(GroupRecord{ID: "g1.1", Level: groupsLevel})
 	id := "x"
 	next, err := s.Apply(Command{
-		List: &ListCommand{Version: 4}, Found: &Founding{ClusterID: "c", Node: NodeRecord{ID: "x-00000001", Name: "x", Address: "192.0.2.1:1"}, Heartbeat: MinHeartbeat},
+		List: &ListCommand{Version: 4}, Found: &BootstrapCommand{ClusterID: "c", Node: NodeRecord{ID: "x-00000001", Name: "x", Address: "192.0.2.1:1"}, Heartbeat: MinHeartbeat},
 		PutNode: &NodeRecord{ID: id, Name: id}, Heartbeat: new(MaxHeartbeat),
 	}, 2)
 	if err != nil || next.ListVersion != 4 || next.ClusterID != "" || len(next.Nodes) > 0 || next.Heartbeat != (HeartbeatSetting{}) {

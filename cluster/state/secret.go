@@ -27,8 +27,8 @@ type RotateCommand struct {
 	Nodes []string `json:"nodes" level:"6"`
 }
 
-// RefuseRotating returns a refusal while a secret rotation is in progress, and otherwise nil.
-func (s *State) RefuseRotating() error {
+// refuseRotating returns a refusal while a secret rotation is in progress, and otherwise nil.
+func (s *State) refuseRotating() error {
 	if !s.Secret.Rotating {
 		return nil
 	}
@@ -36,7 +36,7 @@ func (s *State) RefuseRotating() error {
 }
 
 func (s *State) rotate(r RotateCommand) error {
-	if err := s.RefuseRotating(); err != nil {
+	if err := s.refuseRotating(); err != nil {
 		return err
 	}
 	if r.To == "" || len(r.To) > maxFingerprint {

@@ -46,8 +46,8 @@ type State struct {
 	ListVersion uint64 `json:"list_version,omitempty" level:"3"`
 	// Epoch is the cluster's recovery generation. Lost are the nodes that were left out of a
 	// recovery.
-	Epoch identity.Epoch `json:"epoch,omitzero" level:"4"`
-	Lost  []LostNode     `json:"lost,omitempty" level:"4"`
+	Epoch identity.Recovery `json:"epoch,omitzero" level:"4"`
+	Lost  []LostNode        `json:"lost,omitempty" level:"4"`
 	// Secret says which cluster secret is in use.
 	Secret SecretRecord `json:"secret,omitzero" level:"6"`
 	// GroupDrains are the drains that apply to a single group.
@@ -88,8 +88,8 @@ type NodeRecord struct {
 	Address string `json:"address"`
 	// Witness is set for a node that votes but never owns an address.
 	Witness bool `json:"witness,omitempty"`
-	// Claim counts the moves of the identity to another machine; see identity.Run.
-	Claim uint64 `json:"claim,omitempty" level:"2,drop"`
+	// Generation counts the moves of the identity to another machine; see identity.Incarnation.
+	Generation uint64 `json:"claim,omitempty" level:"2,drop"`
 	// Drained is set if an operator has stopped the node from owning addresses.
 	Drained bool      `json:"drained,omitempty"`
 	Joined  time.Time `json:"joined"`

@@ -76,7 +76,7 @@ func TestNewFieldsHaveAFeatureLevel(t *testing.T) {
 }
 
 func founded(level int) *State {
-	s, err := New().Apply(Command{At: time.Now(), Found: &Founding{
+	s, err := New().Apply(Command{At: time.Now(), Found: &BootstrapCommand{
 		ClusterID: "c", Node: NodeRecord{ID: "lb1-00000001", Name: "lb1", Address: "192.0.2.1:7946"}, Heartbeat: time.Second, Level: level,
 	}}, 1)
 	if err != nil {
@@ -112,7 +112,7 @@ func TestCommandsWaitForTheFeatureLevel(t *testing.T) {
 func TestBootstrapKeepsFieldsOfNewerLevels(t *testing.T) {
 	instances := []Instance{{Name: "V", Group: DefaultGroup, VMAC: "00:00:5e:00:01:33"}}
 	for level, want := range map[int]bool{3: false, FeatureLevel: true} {
-		b, err := EncodeCommand(Command{Found: &Founding{ClusterID: "c", Instances: instances, Level: level}}, 1)
+		b, err := EncodeCommand(Command{Found: &BootstrapCommand{ClusterID: "c", Instances: instances, Level: level}}, 1)
 		if err != nil || strings.Contains(string(b), instances[0].VMAC) != want {
 			t.Errorf("level %d: %s, %v", level, b, err)
 		}

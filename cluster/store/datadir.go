@@ -75,7 +75,7 @@ type Identity struct {
 	// votes have been lost, and the node must not take part under this identity.
 	HasLog bool `json:"has_log,omitempty"`
 	// Epoch is the recovery generation in which the node is a member.
-	Epoch identity.Epoch `json:"epoch,omitzero"`
+	Epoch identity.Recovery `json:"epoch,omitzero"`
 }
 
 // Formats of a data directory. A directory uses the oldest format that can hold its content, so
@@ -105,18 +105,18 @@ type Cache struct {
 	// Version is the version of the replicated state when the cache was written, or 0. An intact
 	// log reaches at least this index.
 	Version uint64 `json:"version,omitempty"`
-	// Past is the known progress of each member, by node ID.
-	Past map[string]identity.Past `json:"past,omitempty"`
-	// GroupPast is the same for the ownership groups.
-	GroupPast map[string]identity.GroupPast `json:"group_past,omitempty"`
+	// Progress is the known progress of each member, by node ID.
+	Progress map[string]identity.Progress `json:"past,omitempty"`
+	// GroupProgress is the same for the ownership groups.
+	GroupProgress map[string]identity.GroupProgress `json:"group_past,omitempty"`
 	// Members lists each other member's possible HOST:PORT by node ID, the most likely first. Names
 	// maps host names to the IP addresses at which members have responded.
 	Members map[string][]string   `json:"members,omitempty"`
 	Names   map[string]netip.Addr `json:"names,omitempty"`
 }
 
-// A Seed is the initial content of a new cluster. "raftvip init" stores it for the first run.
-type Seed struct {
+// An InitialState is the initial content of a new cluster. "raftvip init" stores it for the first run.
+type InitialState struct {
 	Instances []state.Instance    `json:"instances,omitempty"`
 	Tokens    []state.TokenRecord `json:"tokens,omitempty"`
 	Services  []string            `json:"services,omitempty"`
@@ -215,7 +215,7 @@ func (d *DataDir) Identity() (Identity, error) {
 
 // Create initialises the directory with an identity, the secret and the data for the first run. It
 // writes the identity last, so that after a crash the directory counts as empty.
-func (d *DataDir) Create(id Identity, secret pki.Secret, cache Cache, seed *Seed) error {
+func (d *DataDir) Create(id Identity, secret pki.Secret, cache Cache, seed *InitialState) error {
 	if old, err := d.Identity(); err == nil {
 		return &OtherClusterError{Path: d.path, Existing: old}
 	} else if !errors.Is(err, ErrEmptyDataDir) {
@@ -285,13 +285,13 @@ func (d *DataDir) WriteKeyring(k pki.Keyring) error {
 	return d.writeBytes(secretFile, []byte(k.Text()))
 }
 
-// Seed reads the seed that "raftvip init" stored. It returns an empty seed if there is none.
-func (d *DataDir) Seed() (Seed, error) {
-	return readOptional[Seed](d, seedFile)
+// InitialState reads the seed that "raftvip init" stored. It returns an empty seed if there is none.
+func (d *DataDir) InitialState() (InitialState, error) {
+	return readOptional[InitialState](d, seedFile)
 }
 
-// DropSeed removes the seed once the cluster exists.
-func (d *DataDir) DropSeed() error {
+// DropInitialState removes the seed once the cluster exists.
+func (d *DataDir) DropInitialState() error {
 	if err := os.Remove(d.file(seedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove seed: %w", err)
 	}
@@ -303,14 +303,14 @@ func (d *DataDir) Cache() (Cache, error) {
 	return readOptional[Cache](d, cacheFile)
 }
 
-// Seeds reads the HOST:PORT addresses that an operator gave for the other nodes. It returns nil if
+// PeerAddresses reads the HOST:PORT addresses that an operator gave for the other nodes. It returns nil if
 // there are none.
-func (d *DataDir) Seeds() ([]string, error) {
+func (d *DataDir) PeerAddresses() ([]string, error) {
 	return readOptional[[]string](d, seedsFile)
 }
 
-// WriteSeeds stores the addresses that Seeds returns.
-func (d *DataDir) WriteSeeds(addresses []string) error { return d.write(seedsFile, addresses) }
+// WritePeerAddresses stores the addresses that PeerAddresses returns.
+func (d *DataDir) WritePeerAddresses(addresses []string) error { return d.write(seedsFile, addresses) }
 
 // longestLease is the upper bound of a lease if the node's timing is not known.
 const longestLease = 10 * time.Second
@@ -325,14 +325,14 @@ func LongestLease(dir string) time.Duration {
 	return longestLease
 }
 
-// Base reads the settings on which this node's configuration file and the cluster last agreed. The
-// daemon compares new files with them. Base returns nil if none are stored.
-func (d *DataDir) Base() (map[string]string, error) {
+// AgreedConfig reads the settings on which this node's configuration file and the cluster last agreed. The
+// daemon compares new files with them. AgreedConfig returns nil if none are stored.
+func (d *DataDir) AgreedConfig() (map[string]string, error) {
 	return readOptional[map[string]string](d, baseFile)
 }
 
-// WriteBase stores the settings that Base returns.
-func (d *DataDir) WriteBase(c map[string]string) error { return d.write(baseFile, c) }
+// WriteAgreedConfig stores the settings that Base returns.
+func (d *DataDir) WriteAgreedConfig(c map[string]string) error { return d.write(baseFile, c) }
 
 // LastConfig decodes the configuration files of the node's last run. It leaves into unchanged if
 // none are stored.

@@ -20,7 +20,7 @@ const successorFile = "successor.json"
 // A Successor is the newest epoch that a node has learned of, if that is later than its own. A node
 // with a successor neither votes nor owns addresses.
 type Successor struct {
-	Epoch identity.Epoch `json:"epoch"`
+	Epoch identity.Recovery `json:"epoch"`
 	// From names the source of the information, and At is the time it arrived.
 	From string    `json:"from"`
 	At   time.Time `json:"at"`
@@ -62,7 +62,7 @@ func (d *DataDir) WriteSuccessor(s *Successor) error {
 }
 
 // SetEpoch records the epoch to which a node without a log has been admitted.
-func (d *DataDir) SetEpoch(e identity.Epoch) error {
+func (d *DataDir) SetEpoch(e identity.Recovery) error {
 	id, err := d.Identity()
 	if err != nil || id.Epoch == e {
 		return err

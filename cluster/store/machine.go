@@ -13,16 +13,16 @@ import (
 
 // Files of a data directory that say whether it may be used here.
 const (
-	machineFile = "machine.json"
-	VoidFile    = "void.json"
+	machineFile    = "machine.json"
+	RolledBackFile = "void.json"
 )
 
 // A binding records the machine to which the data directory belongs.
 type binding struct {
 	machine.Facts
-	// Claim counts the moves to another machine; see identity.Run.
-	Claim uint64    `json:"claim,omitempty"`
-	At    time.Time `json:"at"`
+	// Generation counts the moves to another machine; see identity.Incarnation.
+	Generation uint64    `json:"claim,omitempty"`
+	At         time.Time `json:"at"`
 }
 
 // An OtherMachineError reports that the data directory belongs to another machine, where its node
@@ -44,19 +44,19 @@ var ErrRolledBack = errors.New("the data directory is older than what its node h
 // bind ties the directory to this machine.
 func (d *DataDir) bind(now machine.Facts, claim uint64) error {
 	now.Directory = machine.DirectoryID(d.path)
-	return d.write(machineFile, binding{Facts: now, Claim: claim, At: time.Now().UTC()})
+	return d.write(machineFile, binding{Facts: now, Generation: claim, At: time.Now().UTC()})
 }
 
-// Claim checks that the directory is on its own machine, records any new facts about the machine,
+// CheckMachine checks that the directory is on its own machine, records any new facts about the machine,
 // and returns the directory's claim: the number of moves to another machine. A directory from a
 // version without bindings is bound to the current machine. The claim is also valid with ErrRolledBack.
-func (d *DataDir) Claim(node string, now machine.Facts) (uint64, error) {
+func (d *DataDir) CheckMachine(node string, now machine.Facts) (uint64, error) {
 	claim, err := d.checkBinding(node, now)
 	if err != nil {
 		return 0, err
 	}
 	var f identity.Finding
-	if err := d.read(VoidFile, &f); err == nil {
+	if err := d.read(RolledBackFile, &f); err == nil {
 		return claim, fmt.Errorf("%s: %w: %s", d.path, ErrRolledBack, f.Text)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return 0, err
@@ -77,9 +77,9 @@ func (d *DataDir) checkBinding(node string, now machine.Facts) (claim uint64, _ 
 		return 0, &OtherMachineError{Path: d.path, Node: node, Differs: why}
 	}
 	if merged := machine.Merge(b.Facts, now); !reflect.DeepEqual(merged, b.Facts) {
-		_ = d.bind(merged, b.Claim) // the old record still recognises this machine, and NoteMachine tries again
+		_ = d.bind(merged, b.Generation) // the old record still recognises this machine, and NoteMachine tries again
 	}
-	return b.Claim, nil
+	return b.Generation, nil
 }
 
 // NoteMachine records the machine's current interfaces, so that the next start recognises one of
@@ -107,8 +107,8 @@ func (d *DataDir) MoveHere() error {
 	if err := d.read(machineFile, &b); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return d.bind(machine.Read(), b.Claim+1)
+	return d.bind(machine.Read(), b.Generation+1)
 }
 
-// MarkVoid records that the directory must not be used again.
-func (d *DataDir) MarkVoid(why identity.Finding) error { return d.write(VoidFile, why) }
+// MarkRolledBack records that the directory must not be used again.
+func (d *DataDir) MarkRolledBack(why identity.Finding) error { return d.write(RolledBackFile, why) }

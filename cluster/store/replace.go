@@ -27,7 +27,7 @@ var replacement = regexp.MustCompile(`^(next|coming)-\d{8}-\d{6}\.\d{3}(\.new)?$
 
 // ofNode lists the files that belong to a node's identity. The other files belong to the machine,
 // such as the record of what is configured in its kernel.
-var ofNode = []string{secretFile, cacheFile, seedFile, machineFile, VoidFile, hadGroupsFile, successorFile, RaftDir, identityFile}
+var ofNode = []string{secretFile, cacheFile, seedFile, machineFile, RolledBackFile, hadGroupsFile, successorFile, RaftDir, identityFile}
 
 // Replace prepares new content, which takes effect when the directory is next opened. fill writes
 // the content into an empty directory. Replace returns the path to which the old content will be

@@ -23,7 +23,7 @@ func replaced(t *testing.T) (dir, before string) {
 		secret := pki.NewSecret()
 		return d.Create(Identity{ClusterID: secret.ClusterID(), NodeID: NewNodeID(name), Name: name}, secret, Cache{}, nil)
 	}
-	if err := errors.Join(create(d, "lb1"), os.MkdirAll(d.GroupDir("default"), 0o700), d.WriteBase(map[string]string{"a": "b"})); err != nil {
+	if err := errors.Join(create(d, "lb1"), os.MkdirAll(d.GroupDir("default"), 0o700), d.WriteAgreedConfig(map[string]string{"a": "b"})); err != nil {
 		t.Fatal(err)
 	}
 	if before, err = d.Replace(func(next *DataDir) error { return create(next, "lb2") }); err != nil {
@@ -56,7 +56,7 @@ func isReplaced(t *testing.T, dir, before string) {
 	if _, err := os.Stat(d.GroupDir("default")); err == nil {
 		t.Error("the old log is in the new place")
 	}
-	if base, err := d.Base(); err != nil || base["a"] != "b" {
+	if base, err := d.AgreedConfig(); err != nil || base["a"] != "b" {
 		t.Errorf("what belongs to the machine: %v, %v", base, err)
 	}
 	for _, pattern := range []string{"next-*", "coming-*"} {

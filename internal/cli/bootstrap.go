@@ -262,7 +262,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	}
 	page := settings.Node{Cluster: follow.settings, File: c}.PageWarnings(id.Name, id.Chosen)
 	warnings = slices.Concat(warnings, caveats, page, follow.trySockets(c, n.name, instances), closedPortWarnings(id.Chosen))
-	s := store.Seed{Tokens: []state.TokenRecord{record}, Services: follow.services, Settings: follow.settings}
+	s := store.InitialState{Tokens: []state.TokenRecord{record}, Services: follow.services, Settings: follow.settings}
 	if len(seed) > 0 {
 		s.Instances = []state.Instance{placement.DefaultInstance(seed)}
 	}

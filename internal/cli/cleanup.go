@@ -93,7 +93,7 @@ func cleanup(cmd *cobra.Command, g *globals, options guard.Options) error {
 	}
 	// Whoever runs holds the guard of this network namespace, whatever its socket is.
 	// Held here it keeps a daemon from starting meanwhile.
-	remains, err := guard.Seize(options)
+	remains, err := guard.OpenLeftovers(options)
 	if err != nil {
 		if errors.Is(err, guard.ErrInUse) {
 			err = api.WithHint(fmt.Errorf("a daemon is running in this network namespace: %w", err), noCleanupNeeded)

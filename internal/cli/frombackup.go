@@ -222,7 +222,7 @@ func answering(ctx context.Context, s *state.State, secret pki.Secret) (alive []
 }
 
 // newestEpoch is the newest that is known here of the cluster.
-func newestEpoch(s *state.State, data *store.DataDir, old store.Identity, clusterID string) (identity.Epoch, error) {
+func newestEpoch(s *state.State, data *store.DataDir, old store.Identity, clusterID string) (identity.Recovery, error) {
 	newest := s.Epoch
 	if old.ClusterID != clusterID {
 		return newest, nil

@@ -251,7 +251,7 @@ func TestGroupsChangeWhileANodeIsAway(t *testing.T) {
 		o.crash(n3)
 		o.must(n3.RestoreDir(n3.Dir + ".old"))
 		n3.Start()
-		o.awaitFinding(identity.FindingBack, n1, n2, n3)
+		o.awaitFinding(identity.FindingRolledBack, n1, n2, n3)
 		o.awaitStatus(o.serve(owners{"a": n1, "b": n2, "e": n1}), n1, n2)
 		o.staysOut(n3)
 	})

@@ -29,7 +29,7 @@ func TestRolledBackNodeIsDetected(t *testing.T) {
 		o.crash(n2)
 		o.must(n2.RestoreDir(n2.Dir + ".old"))
 		n2.Start()
-		o.awaitFinding(identity.FindingBack, o.Machines...)
+		o.awaitFinding(identity.FindingRolledBack, o.Machines...)
 		o.staysOut(n2)
 	})
 }
@@ -46,7 +46,7 @@ func (o operator) staysOut(m *dt.Machine) {
 	m.Start()
 	o.awaitStatus(warns("rolled back", "--replace"), m)
 	for _, id := range m.Node().Groups() {
-		if m.Node().Group(id).Barred() == "" {
+		if m.Node().Group(id).FencedOut() == "" {
 			o.t.Errorf("%v may vote in group %s", m, id)
 		}
 	}

@@ -94,7 +94,7 @@ func storePeers(out io.Writer, g *globals, in api.PeersRequest) error {
 	if _, err := data.Identity(); err != nil {
 		return api.WithHint(err, `create a cluster with "raftvip init", or join one with "raftvip join"`)
 	}
-	if err := data.WriteSeeds(in.Addresses); err != nil {
+	if err := data.WritePeerAddresses(in.Addresses); err != nil {
 		return err
 	}
 	if g.json {

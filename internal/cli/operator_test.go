@@ -187,7 +187,7 @@ func (o operator) awaitFinding(kind identity.FindingKind, all ...*dt.Machine) {
 		return false
 	}, all...)
 	says := "IDENTITY"
-	if kind == identity.FindingSucceeded {
+	if kind == identity.FindingSuperseded {
 		says = "recovered without"
 	}
 	for _, m := range all {

@@ -57,7 +57,7 @@ func TestRecoverOnTheLastOfThree(t *testing.T) {
 
 		// The lost nodes are a majority of the old cluster.
 		start(n1, n2)
-		o.awaitFinding(identity.FindingSucceeded, n1, n2)
+		o.awaitFinding(identity.FindingSuperseded, n1, n2)
 		for _, m := range o.others(n3) {
 			o.must(containsAll(try(m, "status").stdout, "token create --replace"))
 			o.must(try(m, "doctor").is(1, "was recovered without"))
@@ -90,7 +90,7 @@ func TestRecoverWithTwoOfFive(t *testing.T) {
 			}
 		}
 		start(lost...)
-		o.awaitFinding(identity.FindingSucceeded, lost...)
+		o.awaitFinding(identity.FindingSuperseded, lost...)
 		time.Sleep(2 * time.Second)
 		o.awaitAnswer(dt.VIP, left...)
 	})
@@ -119,7 +119,7 @@ func TestRecoverKeepsTheTermAndHistoryOfEachGroup(t *testing.T) {
 			}
 		}
 		start(n1, n2)
-		o.awaitFinding(identity.FindingSucceeded, n1, n2)
+		o.awaitFinding(identity.FindingSuperseded, n1, n2)
 		time.Sleep(5 * time.Second)
 	})
 }

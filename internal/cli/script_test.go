@@ -48,7 +48,7 @@ func TestScripts(t *testing.T) {
 // whose one node was at an address where nothing listens.
 func writeBackups(dir string) error {
 	secret := pki.NewSecret()
-	s, err := state.New().Apply(state.Command{At: time.Now(), Found: &state.Founding{
+	s, err := state.New().Apply(state.Command{At: time.Now(), Found: &state.BootstrapCommand{
 		ClusterID: secret.ClusterID(), Node: state.NodeRecord{ID: "lb1-00000001", Name: "lb1", Address: "127.0.0.1:1"},
 		Heartbeat: time.Second, Level: state.FeatureLevel,
 		Instances: []state.Instance{{Name: "default", Group: state.DefaultGroup, Addresses: []state.Address{{Prefix: netip.MustParsePrefix("192.0.2.10/24")}}}},

@@ -156,7 +156,7 @@ func TestOutageInTheHistoryBeginsWithTheFailure(t *testing.T) {
 
 func TestOverlapThatHasEndedIsAWarningAndAnEntry(t *testing.T) {
 	withServedPair(t, nil, func(t *testing.T, p servedPair) {
-		p.first.HearClaim(vip.Claim{Addr: daemontest.VIP, MAC: macOf(t, p.second), Link: 1})
+		p.first.HearClaim(vip.Conflict{Addr: daemontest.VIP, MAC: macOf(t, p.second), Link: 1})
 		p.after(3*time.Second, p.first, "outage: TWO NODES CLAIM")
 		p.after(5*time.Second, p.first, "healthy")
 		p.wantHistory("two owners: n2 also answered")

@@ -186,7 +186,7 @@ vrrp_instance V {
 	defer data.Close()
 	secret := pki.NewSecret()
 	id := store.Identity{ClusterID: secret.ClusterID(), NodeID: nodeID, Name: "lb1", Origin: store.OriginInit}
-	testutil.Must(t, data.Create(id, secret, store.Cache{}, &store.Seed{}))
+	testutil.Must(t, data.Create(id, secret, store.Cache{}, &store.InitialState{}))
 }
 
 type running struct {
@@ -216,7 +216,7 @@ func start(t *testing.T, dir string) *running {
 	case err := <-r.done:
 		t.Fatalf("the daemon ends at its start: %v", err)
 	}
-	for end := time.Now().Add(30 * time.Second); !d.node.State().Founded() || !d.node.Group(state.DefaultGroup).Current(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(30 * time.Second); !d.node.State().Founded() || !d.node.Group(state.DefaultGroup).UpToDate(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			r.stop(t)
 			t.Fatal("the only node does not lead")

@@ -24,7 +24,7 @@ func (d *Daemon) surveyCards(ctx context.Context) cards.Report {
 	if d.cards == nil {
 		return cards.Report{}
 	}
-	n := survey.Node{ID: d.node.Self().NodeID, Cluster: d.node.Known(), File: d.file.Config(), Links: d.links(), Detour: d.node.Detour}
+	n := survey.Node{ID: d.node.Self().NodeID, Cluster: d.node.LastKnownState(), File: d.file.Config(), Links: d.links(), Detour: d.node.Detour}
 	for _, t := range d.runners.All() {
 		for _, p := range d.resolver.Placements(t.ID) {
 			n.Placed = append(n.Placed, survey.Placed{Addr: p.Address.Prefix.Addr(), Link: p.Carrier()})

@@ -139,7 +139,7 @@ func (d *Daemon) describe(h *health.NodeReport) {
 	if d.node != nil {
 		h.DiskFault, h.DrainTimes = d.node.DiskFault(), d.server.DrainTimes()
 		h.Certificate = pki.Overdue(d.node.External(), time.Now())
-		h.NoKnock, h.Knocks = settings.Node{Cluster: d.node.Known().Settings, File: d.file.Config()}.NoKnock().Is, d.knocker.Results()
+		h.NoKnock, h.Knocks = settings.Node{Cluster: d.node.LastKnownState().Settings, File: d.file.Config()}.NoKnock().Is, d.knocker.Results()
 	}
 	h.Drift, h.OnlyInFile = d.file.LastDrift(), d.file.OnlyInFile()
 	h.ConfigError, h.Removal = d.file.NotInForce()

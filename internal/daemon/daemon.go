@@ -228,7 +228,7 @@ func (d *Daemon) isVirtual(ip netip.Addr) bool {
 	if d.node == nil {
 		return placement.IsVirtual(ip, d.file.Config(), nil)
 	}
-	return placement.IsVirtual(ip, d.file.Config(), d.node.Group(state.DefaultGroup).Tentative())
+	return placement.IsVirtual(ip, d.file.Config(), d.node.Group(state.DefaultGroup).StateToOwn())
 }
 
 // close closes what New opened. The fields stay set: a request whose connection was cut may still

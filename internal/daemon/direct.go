@@ -16,7 +16,7 @@ func (d *Daemon) admitDirectServices(ctx context.Context) {
 		changed, file := d.node.Changed(), d.file.Config()
 		var virtual []netip.Addr
 		if len(file.Balanced) > 0 {
-			virtual = append(placement.FileAddresses(file), d.node.Known().VirtualAddresses()...)
+			virtual = append(placement.FileAddresses(file), d.node.LastKnownState().VirtualAddresses()...)
 		}
 		if err := d.kernel.Admit(file.DirectServices(virtual)); err != nil {
 			d.log.Warn("configuration", "reason", err)

@@ -22,7 +22,7 @@ func TestDoctorWaitsForANodeThatHasJustStarted(t *testing.T) {
 		asker := all[0].Node()
 		var dials []doctor.Dial
 		request := api.DoctorDial{To: []string{all[1].Node().Self().NodeID}}
-		testutil.Must(t, asker.Call(t.Context(), asker.Known().Nodes[asker.Self().NodeID].Address, api.PathDoctorDial, request, &dials))
+		testutil.Must(t, asker.Call(t.Context(), asker.LastKnownState().Nodes[asker.Self().NodeID].Address, api.PathDoctorDial, request, &dials))
 		if len(dials) != 1 || dials[0].Error != "" {
 			t.Errorf("doctor finds %+v", dials)
 		}

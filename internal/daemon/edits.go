@@ -70,7 +70,7 @@ func (d *Daemon) seekConsent(ctx context.Context, p *reloadPlan) error {
 	if p.doubt != "" {
 		return errors.New(p.doubt)
 	}
-	request, err := d.file.Request(d.node.Known(), p.Config, false)
+	request, err := d.file.Request(d.node.LastKnownState(), p.Config, false)
 	if request == nil || err != nil {
 		return err
 	}

@@ -94,7 +94,7 @@ func (d *Daemon) restage() error {
 	}
 	d.reloading.Lock()
 	defer d.reloading.Unlock()
-	s, c, votes := d.node.Known(), d.file.Config(), d.node.Suffrages()
+	s, c, votes := d.node.LastKnownState(), d.file.Config(), d.node.Suffrages()
 	joining := false
 	for id, n := range s.Nodes {
 		// A member that leaves loses its vote first, but it has reported.

@@ -36,7 +36,7 @@ func (d *Daemon) pageAddress() string {
 	var cluster state.Settings
 	var advertised string
 	if d.node != nil && !d.kernel.Witness() { // a witness often stands in another network
-		cluster, advertised = d.node.Known().Settings, d.node.Advertise()
+		cluster, advertised = d.node.LastKnownState().Settings, d.node.Advertise()
 	}
 	return settings.Node{Cluster: cluster, File: d.file.Config()}.PageAt(advertised)
 }

@@ -88,10 +88,10 @@ func (d *Daemon) planHere(ctx context.Context, in api.ReloadRequest) (p *reloadP
 		if err := d.server.CatchUp(ctx); err != nil {
 			p.doubt = fmt.Sprintf("no change was proposed to the cluster, because this node's state may be out of date: %s", err)
 		}
-		p.shared = d.node.Known().Founded()
+		p.shared = d.node.LastKnownState().Founded()
 	}
 	if p.shared && p.doubt == "" {
-		p.idle = append(d.server.PinWarnings(ctx, p.Config), unattached(d.node.Known(), p.Config)...)
+		p.idle = append(d.server.PinWarnings(ctx, p.Config), unattached(d.node.LastKnownState(), p.Config)...)
 	}
 	if err := d.server.RefuseUnfit(p.Config, in.Force); err != nil || d.node == nil {
 		return p, err
@@ -119,7 +119,7 @@ func (d *Daemon) planInCluster(ctx context.Context, p *reloadPlan, dryRun bool) 
 	if !p.shared {
 		return nil
 	}
-	s := d.node.Known()
+	s := d.node.LastKnownState()
 	request, err := d.file.Request(s, p.Config, p.force)
 	if request == nil || err != nil {
 		return err

@@ -231,7 +231,7 @@ func (d *Daemon) busy(hooksSettled bool) string {
 		return "a tracked service is stopped" // its stop may be waiting for this daemon to hand over
 	case d.connections.Progress("").Busy:
 		return "connections are draining"
-	case d.node.DiskFault() != "" || d.node.Unkept() != "":
+	case d.node.DiskFault() != "" || d.node.CacheFault() != "":
 		return "this node cannot write its data directory"
 	}
 	return d.runners.Unsettled()

@@ -56,12 +56,12 @@ func (d *Daemon) ownsAddresses() bool {
 }
 
 func (d *Daemon) knockView() knock.View {
-	v := knock.View{Self: d.node.Self().NodeID, Nodes: d.node.Known().Nodes, Reports: d.runners.Seen(), Groups: make(map[string][]state.Instance)}
+	v := knock.View{Self: d.node.Self().NodeID, Nodes: d.node.LastKnownState().Nodes, Reports: d.runners.Seen(), Groups: make(map[string][]state.Instance)}
 	for _, t := range d.runners.All() {
 		v.Groups[t.ID] = t.State().Instances
 	}
 	inDoubt := d.server.Platform != "" || d.tiebreak.FiltersARP()
-	if file := d.file.Config(); inDoubt && len(file.Delivered(d.node.Known().Instances, config.ByARP)) > 0 {
+	if file := d.file.Config(); inDoubt && len(file.Delivered(d.node.LastKnownState().Instances, config.ByARP)) > 0 {
 		everywhere, _ := netip.ParseAddrPort("0.0.0.0" + advertise.Listen(d.node.Self(), file)) // port 0 if it names a host
 		v.DaemonPort = everywhere.Port()
 	}

@@ -46,7 +46,7 @@ func (d *Daemon) reportStop(ctx context.Context) {
 	<-ctx.Done()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopbudget.LastReport)
 	defer cancel()
-	d.node.FlushHint(ctx)
+	d.node.FlushHealth(ctx)
 }
 
 // moveCosts reports whether a hand-over of a group would run a hook on the successor, or end connections.

@@ -12,7 +12,7 @@ func (d *Daemon) openPlain() {
 		Log: d.log, File: d.file.Config, Report: d.checks.Report, Claimed: d.claimed, Place: d.resolver.ResolveVRRPOnly,
 		Keeper: vip.NewKeeper(vip.KeeperConfig{
 			Host: d.kernel.Links.Beside(d.kernel.Host), Announcer: d.kernel.Announcer, Logger: d.log, Journal: d.kernel.Journal,
-			Lifetime: vrrp.PlainLifetime, Hearing: d.kernel.Hearing,
+			Lifetime: vrrp.PlainLifetime, Traffic: d.kernel.Hearing,
 		}),
 		IsVirtual: d.isVirtual, Changed: &d.snapshots,
 	})

@@ -37,7 +37,7 @@ const JournalFile = "addresses.json"
 type Kernel struct {
 	Host        vip.Host
 	Announcer   vip.Announcer
-	Hearing     Hearing // detects traffic on the client-side interfaces
+	Hearing     TrafficWatch // detects traffic on the client-side interfaces
 	Links       *placement.Links
 	Guard       Guard
 	Connections connections.Kernel
@@ -66,14 +66,14 @@ type Guard interface {
 	Covers(ifindex int) error
 	Listen(group uint32, at netip.AddrPort) (net.Listener, error)
 	TryListen(group uint32, at netip.AddrPort) error
-	Hush(group uint32)
+	CloseListeners(group uint32)
 	Status() guard.Status
 	Entries() ([]guard.Entry, error)
 }
 
-// A Hearing is a *vip.Hearing, or its double in a simulation.
-type Hearing interface {
-	vip.Hearer
+// A TrafficWatch is a *vip.TrafficWatch, or its double in a simulation.
+type TrafficWatch interface {
+	vip.TrafficWatcher
 	Follow(ask map[string]netip.Addr)
 	Settling() string
 	Run(context.Context, vip.Host) error
@@ -81,7 +81,7 @@ type Hearing interface {
 
 // Over returns a Kernel of these parts, which it does not close. Set its other parts before Keep.
 func Over(host vip.Host, announcer vip.Announcer, log *slog.Logger) *Kernel {
-	return &Kernel{Host: host, Announcer: announcer, Hearing: vip.NewHearing(log), Links: placement.NewLinks(host, log), VMACs: newVMACs(log), log: log}
+	return &Kernel{Host: host, Announcer: announcer, Hearing: vip.NewTrafficWatch(log), Links: placement.NewLinks(host, log), VMACs: newVMACs(log), log: log}
 }
 
 // A Config has the settings for Open.
@@ -193,7 +193,7 @@ func (k *Kernel) Witness() bool { return k.Host == nil }
 func (k *Kernel) Keep(member func(netip.Addr) string, crowding func() int, bequeathing func() bool) {
 	k.Keeper = vip.NewKeeper(vip.KeeperConfig{
 		Host: k.Links.Beside(k.Host), Announcer: k.Announcer, Guard: k.Guard, Logger: k.log, Journal: k.Journal,
-		Lifetime: addressLifetime(k.Guard.Kind(), k.cleanedUp, k.Guard.AddressLifetime()), Hearing: k.Hearing, Fence: k.fence, Crowding: crowding, Bequeathing: bequeathing,
+		Lifetime: addressLifetime(k.Guard.Kind(), k.cleanedUp, k.Guard.AddressLifetime()), Traffic: k.Hearing, Fence: k.fence, Crowding: crowding, Bequeathing: bequeathing,
 		Unguarded: func(link string, addr netip.Addr) string { return k.notToSilence(link, addr, member) },
 	})
 }
@@ -213,7 +213,7 @@ func (k *Kernel) NewGate() (*vip.Gate, error) {
 // FreeGate releases the number of a gate whose Holding has been closed.
 func (k *Kernel) FreeGate(gate *vip.Gate) {
 	if k.Guard != nil {
-		k.Guard.Hush(gate.Group())
+		k.Guard.CloseListeners(gate.Group())
 	}
 	k.numbers.Return(gate.Group())
 }
@@ -258,7 +258,7 @@ func (k *Kernel) awaitLeases(options guard.Options, longest time.Duration) error
 	if len(options.Leftovers) == 0 {
 		return nil
 	}
-	remains, err := guard.Seize(options)
+	remains, err := guard.OpenLeftovers(options)
 	if err != nil {
 		return err
 	}

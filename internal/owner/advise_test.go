@@ -29,7 +29,7 @@ func TestOnlyAnOwnerWaitsForItsOwnAddress(t *testing.T) {
 			Name: "default", Group: g, Members: g, Gate: gate, Sink: NewSink(gate, 0, nil), Keeper: noAddresses{}, Consent: g, Advice: shortGroup{g},
 			Log: slog.New(slog.DiscardHandler), Now: func() time.Duration { return time.Minute }, Silent: true,
 		})
-		in := ownInputs{now: time.Minute, was: was, standing: g.Standing()}
+		in := ownInputs{now: time.Minute, was: was, standing: g.Status()}
 		g.o.advise(&in, g.State(), 1)
 		if in.decision.Transfer != wantMove {
 			t.Errorf("%v: the decision is %+v, want a hand-over: %v", was, in.decision, wantMove)

@@ -16,13 +16,13 @@ import (
 
 // A RaftGroup is the part of a group.Group that the ownership loop needs.
 type RaftGroup interface {
-	Standing() group.Standing
+	Status() group.Status
 	Prepare(ctx context.Context, to string) error
 	Transfer(ctx context.Context, to, reason string, manual bool) error
 	// HasLog reports whether a node has stored all committed entries.
 	HasLog(nodeID string) bool
 	RefreshLease()
-	Contact(nodeID string) (time.Duration, bool)
+	LastAck(nodeID string) (time.Duration, bool)
 	LastRelease() (group.Release, time.Duration)
 	HeardLeaders() [2]group.HeardLeader
 	// Changed returns a channel that is closed when the group's state or status changes.

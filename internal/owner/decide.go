@@ -18,7 +18,7 @@ const (
 
 // ownInputs are all the inputs of the ownership decision.
 type ownInputs struct {
-	standing group.Standing
+	standing group.Status
 	now      time.Duration
 	founded  bool
 	// self is the policy's view of this node, and decision is the policy's result.

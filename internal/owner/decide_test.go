@@ -14,7 +14,7 @@ func TestOwningNeedsLeadershipLeaseAndEligibility(t *testing.T) {
 	const now = 10 * time.Second
 	fit := policy.Node{ID: "a", Name: "lb1", Self: true, Ready: true, Priority: 100}
 	base := ownInputs{
-		standing: group.Standing{Leading: true, Term: 3, LeaseUntil: now + 1}, now: now, founded: true,
+		standing: group.Status{Leading: true, Term: 3, LeaseUntil: now + 1}, now: now, founded: true,
 		self: fit, decision: policy.Decision{Reason: "best"},
 	}
 	with := func(change func(*ownInputs)) ownInputs { in := base; change(&in); return in }
@@ -32,7 +32,7 @@ func TestOwningNeedsLeadershipLeaseAndEligibility(t *testing.T) {
 		{"lease without leadership", with(func(in *ownInputs) { in.standing.Leading, in.standing.LeaderID = false, "b" }), standby,
 			"another node is the leader"},
 		{"elected without what it takes to own", with(func(in *ownInputs) {
-			in.standing = group.Standing{Term: 3, LeaderID: "a", Obstacle: "its log cannot be applied"}
+			in.standing = group.Status{Term: 3, LeaderID: "a", Obstacle: "its log cannot be applied"}
 		}), standby, "elected but cannot own: its log cannot be applied"},
 		{"no leader", with(func(in *ownInputs) { in.standing.Leading = false }), standby, "no leader is known"},
 		{"policy: nobody may own", with(func(in *ownInputs) { in.decision = policy.Decision{Release: true, Reason: "fault"} }), standby, "fault"},
@@ -96,16 +96,16 @@ func TestNewLeadershipIsNoticedAfterCandidacy(t *testing.T) {
 		name    string
 		term    uint64
 		leading bool
-		now     group.Standing
+		now     group.Status
 		want    bool
 	}{
-		{"follows on", 4, false, group.Standing{Term: 4}, false},
-		{"new term, elected at once", 4, false, group.Standing{Term: 5, Leading: true}, true},
-		{"candidate", 4, false, group.Standing{Term: 5}, true},
-		{"elected after a turn as candidate", 5, false, group.Standing{Term: 5, Leading: true}, true},
-		{"leads on", 5, true, group.Standing{Term: 5, Leading: true}, false},
-		{"leads again at once", 5, true, group.Standing{Term: 7, Leading: true}, true},
-		{"stepped down in its term", 5, true, group.Standing{Term: 5}, true},
+		{"follows on", 4, false, group.Status{Term: 4}, false},
+		{"new term, elected at once", 4, false, group.Status{Term: 5, Leading: true}, true},
+		{"candidate", 4, false, group.Status{Term: 5}, true},
+		{"elected after a turn as candidate", 5, false, group.Status{Term: 5, Leading: true}, true},
+		{"leads on", 5, true, group.Status{Term: 5, Leading: true}, false},
+		{"leads again at once", 5, true, group.Status{Term: 7, Leading: true}, true},
+		{"stepped down in its term", 5, true, group.Status{Term: 5}, true},
 	} {
 		if got := leadershipChanged(tt.term, tt.leading, tt.now); got != tt.want {
 			t.Errorf("%s: %v", tt.name, got)

@@ -78,7 +78,7 @@ func (w *walk) Transfer(context.Context, string, string, bool) error {
 
 // follow lets another node lead in the next term.
 func (w *walk) follow(id string) {
-	w.standing = group.Standing{Term: w.standing.Term + 1, LeaderID: id}
+	w.standing = group.Status{Term: w.standing.Term + 1, LeaderID: id}
 	w.heard = group.HeardLeader{NodeID: id, Term: w.standing.Term, At: w.now}
 }
 
@@ -88,9 +88,9 @@ func (w *walk) changeSurroundings() {
 	term, until := w.standing.Term+w.random.Uint64N(2), w.now+2*time.Second
 	switch w.random.IntN(16) {
 	case 0, 1, 2, 3:
-		w.standing = group.Standing{Leading: true, Term: term, Since: w.now, LeaseUntil: until}
+		w.standing = group.Status{Leading: true, Term: term, Since: w.now, LeaseUntil: until}
 	case 4:
-		w.standing = group.Standing{StandIn: true, Term: term, LeaseUntil: until}
+		w.standing = group.Status{StandIn: true, Term: term, LeaseUntil: until}
 	case 5:
 		w.standing.LeaseUntil = 0
 		w.o.cfg.Sink.Revoke(w.standing.Term)

@@ -23,7 +23,7 @@ import (
 type leaseRig struct {
 	fakeGroup
 	now      time.Duration
-	standing group.Standing
+	standing group.Status
 	heard    group.HeardLeader
 	transfer time.Duration // how long a transfer takes
 	keeper   strayKeeper
@@ -31,15 +31,15 @@ type leaseRig struct {
 	moves    []state.Move
 }
 
-func (r *leaseRig) Standing() group.Standing           { return r.standing }
+func (r *leaseRig) Status() group.Status               { return r.standing }
 func (r *leaseRig) HeardLeaders() [2]group.HeardLeader { return [2]group.HeardLeader{r.heard} }
 func (r *leaseRig) Transfer(context.Context, string, string, bool) error {
 	time.Sleep(r.transfer)
 	return errors.New("timeout")
 }
 
-func leased(term uint64) group.Standing {
-	return group.Standing{Leading: true, Term: term, LeaseUntil: time.Hour}
+func leased(term uint64) group.Status {
+	return group.Status{Leading: true, Term: term, LeaseUntil: time.Hour}
 }
 
 func newLeaseRig(t *testing.T) *leaseRig {
@@ -63,7 +63,7 @@ func newStandbyRig() *leaseRig {
 }
 
 // step runs one iteration, 100 ms later. The gate must be open exactly while the lease is valid.
-func (r *leaseRig) step(t *testing.T, s group.Standing) {
+func (r *leaseRig) step(t *testing.T, s group.Status) {
 	t.Helper()
 	r.now, r.standing = r.now+100*time.Millisecond, s
 	checkedStep(t, r.o)
@@ -82,20 +82,20 @@ func (r *leaseRig) mustHold(t *testing.T, want bool) {
 
 func TestShortLapseIsNoTransition(t *testing.T) {
 	for name, tt := range map[string]struct {
-		during group.Standing
+		during group.Status
 		heard  group.HeardLeader
 		term   uint64
 	}{
-		"expired":              {during: group.Standing{Leading: true, Term: 7, LeaseUntil: time.Minute}, term: 7},
-		"released":             {during: group.Standing{Leading: true, Term: 7}, term: 7},
-		"re-elected":           {during: group.Standing{Term: 8}, term: 8},
+		"expired":              {during: group.Status{Leading: true, Term: 7, LeaseUntil: time.Minute}, term: 7},
+		"released":             {during: group.Status{Leading: true, Term: 7}, term: 7},
+		"re-elected":           {during: group.Status{Term: 8}, term: 8},
 		"re-elected unnoticed": {during: leased(7), term: 8},
-		"a witness has led":    {during: group.Standing{Term: 8, LeaderID: "w"}, heard: group.HeardLeader{NodeID: "w", Term: 8}, term: 9},
+		"a witness has led":    {during: group.Status{Term: 8, LeaderID: "w"}, heard: group.HeardLeader{NodeID: "w", Term: 8}, term: 9},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newLeaseRig(t)
 			r.heard, r.o.leader.pinned = tt.heard, true
-			for _, s := range []group.Standing{tt.during, tt.during, leased(tt.term), leased(tt.term)} {
+			for _, s := range []group.Status{tt.during, tt.during, leased(tt.term), leased(tt.term)} {
 				r.step(t, s)
 				r.mustHold(t, true)
 			}
@@ -125,7 +125,7 @@ func TestLapseDuringTakeoverKeepsTheMoveInTheHistory(t *testing.T) {
 			r.o.cfg.Keeper = keeper
 			r.state.Moves = []state.Move{{Group: r.o.cfg.Name, Term: 6, To: "lb2"}}
 			r.heard = group.HeardLeader{NodeID: "id2", Term: 6, At: r.now - 300*ms}
-			for _, s := range []group.Standing{leased(7), {Term: 7}, leased(term)} {
+			for _, s := range []group.Status{leased(7), {Term: 7}, leased(term)} {
 				r.step(t, s)
 			}
 			keeper.applied = true
@@ -151,7 +151,7 @@ func TestWitnessInATakeoversLapseCausesNoFalseReason(t *testing.T) {
 	r.state.Moves = []state.Move{{Group: r.o.cfg.Name, Term: 6, To: "lb2"}}
 	r.step(t, leased(7))
 	r.heard = group.HeardLeader{NodeID: "w", Term: 8, At: r.now}
-	r.step(t, group.Standing{Term: 8, LeaderID: "w"})
+	r.step(t, group.Status{Term: 8, LeaderID: "w"})
 	keeper.applied = true
 	r.step(t, leased(9))
 	if len(r.moves) != 1 || r.moves[0].Term != 9 {
@@ -168,10 +168,10 @@ func TestLongLapseEndsOwnership(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newLeaseRig(t)
-			r.step(t, group.Standing{Term: 7})
+			r.step(t, group.Status{Term: 7})
 			changed := r.o.Changed()
 			event(r)
-			r.step(t, group.Standing{Term: 9})
+			r.step(t, group.Status{Term: 9})
 			r.mustHold(t, false)
 			if changed == r.o.Changed() || strings.Count(r.log.String(), "not owner any more") != 1 {
 				t.Errorf("observers woken: %v; log:\n%s", changed != r.o.Changed(), &r.log)
@@ -187,14 +187,14 @@ func TestLongLapseEndsOwnership(t *testing.T) {
 func TestNoGraceWithoutGuard(t *testing.T) {
 	r := newLeaseRig(t)
 	r.o.cfg.Silent = false
-	r.step(t, group.Standing{Term: 7})
+	r.step(t, group.Status{Term: 7})
 	r.mustHold(t, false)
 }
 
 func TestNopreemptOutlastsLapse(t *testing.T) {
 	r := newLeaseRig(t)
 	r.other = func(n *policy.Node) { n.Priority, n.NoPreempt = 200, true }
-	r.step(t, group.Standing{Leading: true, Term: 7})
+	r.step(t, group.Status{Leading: true, Term: 7})
 	if r.step(t, leased(7)); slices.Contains(r.did, "prepare") {
 		t.Errorf("did %q", r.did)
 	}
@@ -206,7 +206,7 @@ func TestFailedHandoverIsALapse(t *testing.T) {
 		t.Fatal("the handover succeeded")
 	}
 	r.mustHold(t, true)
-	r.step(t, group.Standing{Leading: true, Term: 7})
+	r.step(t, group.Status{Leading: true, Term: 7})
 	r.mustHold(t, true)
 }
 

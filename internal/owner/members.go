@@ -11,7 +11,7 @@ import (
 
 // inContact reports whether a member has responded to this leader recently.
 func (o *Owner) inContact(s *state.State, id string) bool {
-	ago, ok := o.cfg.Group.Contact(id)
+	ago, ok := o.cfg.Group.LastAck(id)
 	return ok && policy.InContact(ago, s.Heartbeat.Current)
 }
 

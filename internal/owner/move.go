@@ -116,7 +116,7 @@ func (o *Owner) handOver(ctx context.Context, to, reason string, manual bool) (e
 
 // request performs a requested move and sends the result to r.done.
 func (o *Owner) request(ctx context.Context, r *Request) {
-	standing := o.cfg.Group.Standing()
+	standing := o.cfg.Group.Status()
 	if !standing.Leading {
 		r.done <- state.Refuse(state.CodeNotLeader, "try again", "this node is no longer the leader")
 		return

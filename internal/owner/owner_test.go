@@ -49,11 +49,11 @@ func (g *fakeGroup) note(what string) {
 	g.did = append(g.did, what)
 }
 
-func (g *fakeGroup) Standing() group.Standing {
+func (g *fakeGroup) Status() group.Status {
 	if g.looked != nil {
 		g.looked()
 	}
-	return group.Standing{Leading: true, Term: max(g.term, 7), Since: g.since, LeaseUntil: time.Hour}
+	return group.Status{Leading: true, Term: max(g.term, 7), Since: g.since, LeaseUntil: time.Hour}
 }
 func (g *fakeGroup) Prepare(_ context.Context, to string) error {
 	if to == g.unready {
@@ -72,7 +72,7 @@ func (g *fakeGroup) Transfer(_ context.Context, to, _ string, manual bool) error
 }
 func (g *fakeGroup) HasLog(string) bool                          { return !time.Now().Before(g.stored) }
 func (g *fakeGroup) RefreshLease()                               {}
-func (g *fakeGroup) Contact(string) (time.Duration, bool)        { return 0, true }
+func (g *fakeGroup) LastAck(string) (time.Duration, bool)        { return 0, true }
 func (g *fakeGroup) LastRelease() (group.Release, time.Duration) { return group.Release{}, 0 }
 func (g *fakeGroup) HeardLeaders() [2]group.HeardLeader          { return [2]group.HeardLeader{} }
 func (g *fakeGroup) LogFault() string                            { return "" }

@@ -13,7 +13,7 @@ import (
 const restartOverlap = 2 * time.Second
 
 // isFirstLeader reports whether this process leads before it has owned, or followed another leader.
-func (o *Owner) isFirstLeader(standing group.Standing, s *state.State) bool {
+func (o *Owner) isFirstLeader(standing group.Status, s *state.State) bool {
 	heard := o.cfg.Group.HeardLeaders()[0]
 	leftAtStart := heard.At < o.startedAt+restartOverlap && standing.Since-heard.At > 2*s.Heartbeat.Current
 	isElected, hasOwned := standing.Leading && !standing.StandIn, o.periods.firstTerm != 0
@@ -21,7 +21,7 @@ func (o *Owner) isFirstLeader(standing group.Standing, s *state.State) bool {
 }
 
 // ownerBeforeRestart returns the last owner, if this node is the first leader after a restart of all nodes.
-func (o *Owner) ownerBeforeRestart(standing group.Standing, s *state.State, nodes []policy.Node) (_ policy.Node, ok bool) {
+func (o *Owner) ownerBeforeRestart(standing group.Status, s *state.State, nodes []policy.Node) (_ policy.Node, ok bool) {
 	if !o.isFirstLeader(standing, s) {
 		return policy.Node{}, false
 	}

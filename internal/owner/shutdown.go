@@ -52,7 +52,7 @@ func (o *Owner) shutdown() {
 		o.cfg.Keeper.Set(vip.Wanted{Own: false, Addresses: placed.Addresses, Schedule: placed.Schedule})
 	}
 	defer release()
-	standing := o.cfg.Group.Standing()
+	standing := o.cfg.Group.Status()
 	if !standing.Leading || len(s.Nodes) < 2 {
 		return
 	}

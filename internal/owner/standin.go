@@ -26,7 +26,7 @@ type standIn struct {
 }
 
 // mayOwn reports whether this node has a role in which it can have a lease.
-func mayOwn(s group.Standing) bool { return s.Leading || s.StandIn }
+func mayOwn(s group.Status) bool { return s.Leading || s.StandIn }
 
 // continues reports whether a stand-in has reached a new term while its addresses kept answering.
 func (o *Owner) continues(in ownInputs) bool {
@@ -37,7 +37,7 @@ func (o *Owner) continues(in ownInputs) bool {
 // recordStandIn writes the waiting history entry once this node leads.
 func (o *Owner) recordStandIn(term uint64) {
 	entryWaits := o.periods.recorded && (o.standIn.unrecorded != nil || o.standIn.crossed)
-	if !entryWaits || !o.cfg.Group.Standing().Leading {
+	if !entryWaits || !o.cfg.Group.Status().Leading {
 		return
 	}
 	move := cmp.Or(o.standIn.unrecorded, outlasted(o.cfg.Members.State().Moves, o.cfg.Name, o.cfg.Members.Self().Name))

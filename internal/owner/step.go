@@ -100,7 +100,7 @@ func (o *Owner) followStanding(it *iteration) {
 	}
 }
 
-func (o *Owner) resetLeadership(standing group.Standing, now time.Duration) {
+func (o *Owner) resetLeadership(standing group.Status, now time.Duration) {
 	o.leader = leadership{term: standing.Term, leading: standing.Leading, since: now}
 	if !standing.Leading {
 		return
@@ -187,7 +187,7 @@ func (o *Owner) awaitLease(it *iteration) {
 	it.dueIn(o.lapse.until - it.now)
 }
 
-func anotherLeads(s group.Standing) bool { return !s.Leading && s.LeaderID != "" }
+func anotherLeads(s group.Status) bool { return !s.Leading && s.LeaderID != "" }
 
 // publish passes the result of an iteration to the other members and to this node's observers.
 func (o *Owner) publish(it *iteration, why string) {
@@ -235,14 +235,14 @@ func strayOf(addrs []vip.Address, kept []vip.AddressStatus) string {
 // leadershipChanged reports whether the term or this node's leadership has changed since the last
 // iteration. The term alone is not enough: it changes before the election is won, and an iteration
 // may run in between.
-func leadershipChanged(term uint64, leading bool, now group.Standing) bool {
+func leadershipChanged(term uint64, leading bool, now group.Status) bool {
 	return now.Term != term || now.Leading != leading
 }
 
 // standing returns the group's status with the lease shortened by the guard's lateness. Until that
 // time, this node can rely on being the only owner.
-func (o *Owner) standing() group.Standing {
-	s := o.cfg.Group.Standing()
+func (o *Owner) standing() group.Status {
+	s := o.cfg.Group.Status()
 	if s.LeaseUntil > 0 {
 		s.LeaseUntil -= o.cfg.Sink.lateness
 	}

@@ -191,7 +191,7 @@ func (o *Owner) explain(c circumstances) summary {
 
 // becomeStandby silences the addresses at once and has them deleted. VRRP resigns, unless another
 // member takes over. failing is for the history.
-func (o *Owner) becomeStandby(why string, failing time.Duration, addrs []vip.Address, schedule vip.Schedule, standing group.Standing) {
+func (o *Owner) becomeStandby(why string, failing time.Duration, addrs []vip.Address, schedule vip.Schedule, standing group.Status) {
 	if o.state == owning {
 		o.beginLapse(why)
 	}

@@ -14,7 +14,7 @@ import (
 // resolution becomes ambiguous. A nil Sites remembers nothing.
 type Sites struct {
 	mu   sync.Mutex
-	last map[site]vip.Site
+	last map[site]vip.Placement
 	now  func() time.Duration // nil means boottime.Now
 }
 
@@ -42,7 +42,7 @@ func (s *Sites) resolve(instance string, prefix netip.Prefix, dev, iface string,
 	switch {
 	case err == nil:
 		if s.last == nil {
-			s.last = make(map[site]vip.Site)
+			s.last = make(map[site]vip.Placement)
 		}
 		s.last[key] = next
 	case !errors.Is(err, vip.ErrNoLink): // the address reconciler waits for the interface

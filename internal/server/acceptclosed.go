@@ -19,7 +19,7 @@ func (srv *Server) acceptClosed(ctx context.Context, in api.AcceptClosedRequest)
 	if !slices.ContainsFunc(srv.StatusHere().Nodes, hasPort) {
 		return done, state.Refuse(state.CodeNotFound, "see the ports with: raftvip status --verbose", "no node serves port %d", in.Port)
 	}
-	owners := slices.DeleteFunc(srv.Node.Known().SortedNodes(), func(n state.NodeRecord) bool { return n.Witness })
+	owners := slices.DeleteFunc(srv.Node.LastKnownState().SortedNodes(), func(n state.NodeRecord) bool { return n.Witness })
 	api.Progress(ctx, "telling the nodes about port %d", in.Port)
 	errs := inParallel(owners, func(n state.NodeRecord) error {
 		member := doctor.Member{ID: n.ID, Name: n.Name, Address: n.Address}

@@ -316,7 +316,7 @@ func (srv *Server) vipDel(ctx context.Context, in api.VIPRequest) (api.Done, err
 }
 
 func (srv *Server) vips(ctx context.Context) []api.VIP {
-	s := srv.Node.Known()
+	s := srv.Node.LastKnownState()
 	owners := make(map[string]string) // by group
 	shown := srv.shownGroups()
 	for i, seen := range inParallel(shown, func(t GroupView) ownershipView {

@@ -11,7 +11,7 @@ import (
 // A leaderLog is the part of the default group that a base is read from.
 type leaderLog interface {
 	Barrier(context.Context) error
-	Standing() group.Standing
+	Status() group.Status
 	State() *state.State
 }
 
@@ -28,7 +28,7 @@ type base struct {
 // readBase waits for anything that an abandoned request is still committing, and returns the
 // result. The caller holds Server.changing until it has applied its command.
 func readBase(ctx context.Context, log leaderLog) (base, error) {
-	term := log.Standing().Term
+	term := log.Status().Term
 	if err := log.Barrier(ctx); err != nil {
 		return base{}, err
 	}
@@ -37,7 +37,7 @@ func readBase(ctx context.Context, log leaderLog) (base, error) {
 
 // check returns errMoved if the list may have changed since readBase.
 func (b base) check(log leaderLog) error {
-	if !reflect.DeepEqual(log.State().Instances, b.state.Instances) || log.Standing().Term != b.term {
+	if !reflect.DeepEqual(log.State().Instances, b.state.Instances) || log.Status().Term != b.term {
 		return errMoved
 	}
 	return nil

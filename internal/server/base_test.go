@@ -15,7 +15,7 @@ type fakeLeaderLog struct {
 }
 
 func (l *fakeLeaderLog) Barrier(context.Context) error { return nil }
-func (l *fakeLeaderLog) Standing() group.Standing      { return group.Standing{Term: l.term} }
+func (l *fakeLeaderLog) Status() group.Status          { return group.Status{Term: l.term} }
 func (l *fakeLeaderLog) State() *state.State           { return new(l.applied) }
 
 func TestReloadIsRefusedIfTheAddressListChangedMeanwhile(t *testing.T) {

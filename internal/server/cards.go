@@ -32,7 +32,7 @@ func findSplitVotes(found *verdict.List, s *state.State, reports map[string]heal
 
 // addCardRisks is only for doctor, because a site may have the other layouts on purpose.
 func (srv *Server) addCardRisks(r *doctor.Report) {
-	for _, f := range cardFindings(srv.Node.Known(), srv.Reports.Seen()) {
+	for _, f := range cardFindings(srv.Node.LastKnownState(), srv.Reports.Seen()) {
 		if f.Kind != cards.SplitVotes {
 			r.Add(doctor.Finding{
 				Check: doctor.CheckHeartbeat, Node: r.Node, Interface: f.Interface, Result: doctor.Warn,

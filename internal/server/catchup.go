@@ -20,7 +20,7 @@ func (srv *Server) CatchUp(ctx context.Context) error {
 	if _, successor := srv.Node.Epoch(); successor != nil || srv.Node.Removed() {
 		return errors.New("this node is no longer a member of the cluster")
 	}
-	if text, _ := srv.Quorum.state(); text != "" && srv.defaultRaft().Standing().LeaderID == "" {
+	if text, _ := srv.Quorum.state(); text != "" && srv.defaultRaft().Status().LeaderID == "" {
 		return srv.noLeader()
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
@@ -52,7 +52,7 @@ func (srv *Server) askIndex(ctx context.Context) (index uint64, err error) {
 
 // readIndex is the leader's side of CatchUp: the version of the newest state.
 func (srv *Server) readIndex(context.Context, struct{}) (uint64, error) {
-	if !srv.Node.Group(state.DefaultGroup).Current() {
+	if !srv.Node.Group(state.DefaultGroup).UpToDate() {
 		return 0, srv.unconfirmed()
 	}
 	return srv.Node.State().Version, nil
@@ -65,7 +65,7 @@ const changeWait = time.Second
 // operator's next command here shows it.
 func askChange[In, Out any](ctx context.Context, srv *Server, path string, in In, here func(context.Context, In) (Out, error)) (Out, error) {
 	out, err := askLeader(ctx, srv, path, in, here)
-	if err == nil && !srv.defaultRaft().Standing().Leading {
+	if err == nil && !srv.defaultRaft().Status().Leading {
 		ctx, cancel := context.WithTimeout(ctx, changeWait)
 		defer cancel()
 		_ = srv.CatchUp(ctx) // the change is committed, even if this node lags

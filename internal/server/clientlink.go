@@ -73,8 +73,8 @@ func (srv *Server) clientLinkProblems(ctx context.Context) (out []doctor.Problem
 		var moved func() bool
 		for _, t := range srv.Daemon.Groups() {
 			if in.Group == t.Name {
-				term := t.Group.Standing().Term
-				moved = func() bool { return t.Group.Standing().Term != term }
+				term := t.Group.Status().Term
+				moved = func() bool { return t.Group.Status().Term != term }
 				owner, macs = srv.remoteOwner(t, s)
 			}
 		}
@@ -118,7 +118,7 @@ func resolvesNeighbours(link string, links []vip.Link) bool {
 // remoteOwner returns the owner of a group and the MAC addresses that it announces from. The name
 // is "" if no other member is the owner or it has not reported its MAC addresses.
 func (srv *Server) remoteOwner(t GroupView, s *state.State) (name string, macs []string) {
-	leader := t.Group.Standing().LeaderID
+	leader := t.Group.Status().LeaderID
 	h := srv.Reports.Seen()[leader].In(t.ID)
 	if leader == srv.Node.Self().NodeID || !h.Owning || h.Age > aliveAge || len(h.ClientMACs) == 0 || len(h.ClientMACs) >= placement.MaxMACs {
 		return "", nil

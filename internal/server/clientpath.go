@@ -64,7 +64,7 @@ func (srv *Server) misboundSocket() (service.Port, bool) {
 	if srv.Services == nil || own.NoKnock || slices.ContainsFunc(own.All(), awaitsMasterHook) {
 		return service.Port{}, false
 	}
-	return clientpath.OffVirtual(srv.Services.Listening(), srv.File.Config(), srv.Node.Known())
+	return clientpath.OffVirtual(srv.Services.Listening(), srv.File.Config(), srv.Node.LastKnownState())
 }
 
 // addOffers suggests tracking a service that only a check watches.
@@ -83,7 +83,7 @@ func (srv *Server) addOffers(ctx context.Context, r *doctor.Report) {
 
 // addUntracked is only for doctor, because a router tracks nothing on purpose.
 func (srv *Server) addUntracked(r *doctor.Report) {
-	s, file := srv.Node.Known(), srv.File.Config()
+	s, file := srv.Node.LastKnownState(), srv.File.Config()
 	duties := health.DutiesOf(file, s.Instances)
 	tracks := len(s.Services) > 0 || s.Settings.Check != "" || s.Settings.Require != "" || duties.Checks
 	// A service that a hook starts cannot be tracked, and keepalived checks the real servers of IPVS.

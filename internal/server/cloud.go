@@ -33,7 +33,7 @@ func (srv *Server) awaitsProvider(t GroupView, ended func(api.Announcer) bool) b
 	if !srv.undelivered(t, ended) {
 		return false
 	}
-	reports, standing := srv.Reports.Seen(), t.Group.Standing()
+	reports, standing := srv.Reports.Seen(), t.Group.Status()
 	mayOwn := func(n policy.Node) bool {
 		eligible, _ := policy.Eligible(n)
 		next := n.ID == standing.LeaderID || standing.LeaderID == "" && !n.Self
@@ -45,7 +45,7 @@ func (srv *Server) awaitsProvider(t GroupView, ended func(api.Announcer) bool) b
 // undelivered reports whether the move of some address to the group's leader has not ended.
 func (srv *Server) undelivered(t GroupView, ended func(api.Announcer) bool) bool {
 	addresses := srv.File.Config().Delivered(t.State().Instances, config.ByProvider)
-	reports, standing := srv.Reports.Seen(), t.Group.Standing()
+	reports, standing := srv.Reports.Seen(), t.Group.Status()
 	return slices.ContainsFunc(addresses, func(ip netip.Addr) bool {
 		return !slices.ContainsFunc(reports[standing.LeaderID].Announcers, func(a api.Announcer) bool {
 			return a.Wanted && ended(a) && slices.Contains(a.Addresses, ip)

@@ -102,7 +102,7 @@ func findBindAtBoot(found *verdict.List, node string, onLoopback []netip.Addr, p
 
 // cloudAdvice is for doctor. bound are the sockets on virtual addresses, of which the status judges only the tracked ones.
 func (srv *Server) cloudAdvice(bound []netip.AddrPort) []doctor.Problem {
-	file, s := srv.File.Config(), srv.Node.Known()
+	file, s := srv.File.Config(), srv.Node.LastKnownState()
 	out, translated, tracked := hookAdvice(file, s.Instances), file.Translated(s.Instances), srv.Services.Ports(s)
 	for _, at := range bound {
 		judged := slices.ContainsFunc(tracked, func(p service.Port) bool { return p.Number == at.Port() })
@@ -116,7 +116,7 @@ func (srv *Server) cloudAdvice(bound []netip.AddrPort) []doctor.Problem {
 // fencingAdvice names the keyword with which a cloud's planned moves are no outage.
 func (srv *Server) fencingAdvice() (out []doctor.Problem) {
 	file := srv.File.Config()
-	if file.SelectsWriter() || len(file.Delivered(srv.Node.Known().Instances, config.ByCloud)) == 0 {
+	if file.SelectsWriter() || len(file.Delivered(srv.Node.LastKnownState().Instances, config.ByCloud)) == 0 {
 		return nil
 	}
 	for _, c := range file.Clouds {

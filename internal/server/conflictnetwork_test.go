@@ -64,7 +64,7 @@ func (l *respondingLAN) AskMachine(ctx context.Context, _ vip.Link, mac net.Hard
 	return true, wait.Sleep(ctx, time.Millisecond)
 }
 
-func (*respondingLAN) NewConflictListener(*slog.Logger, func(vip.Claim)) ConflictListener {
+func (*respondingLAN) NewConflictListener(*slog.Logger, func(vip.Conflict)) ConflictListener {
 	return nil
 }
 
@@ -88,7 +88,7 @@ func (l *respondingLAN) claimAll(link vip.Link) *ConflictDetector {
 	go c.probeClaimants(l.t.Context())
 	for i := range l.machines {
 		for _, ip := range claimedVIPs {
-			c.judge(vip.Claim{Addr: ip, MAC: responderMAC(i), Link: link.Index}, link.Name)
+			c.judge(vip.Conflict{Addr: ip, MAC: responderMAC(i), Link: link.Index}, link.Name)
 		}
 	}
 	return c

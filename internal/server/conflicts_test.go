@@ -88,17 +88,17 @@ func TestOwnAndUnservedAddressesAreNoConflict(t *testing.T) {
 		port:   func(int, []byte) string { c.Reported(); return "port7" },
 	}
 	for _, m := range []byte{1, 2, 3} {
-		c.heard(vip.Claim{Addr: a, MAC: mac(m), Link: 2})
+		c.heard(vip.Conflict{Addr: a, MAC: mac(m), Link: 2})
 	}
-	c.heard(vip.Claim{Addr: a, MAC: mac(8), Link: 3})                                 // on another network
-	c.heard(vip.Claim{Addr: netip.MustParseAddr("10.0.0.101"), MAC: mac(8), Link: 2}) // not served here
+	c.heard(vip.Conflict{Addr: a, MAC: mac(8), Link: 3})                                 // on another network
+	c.heard(vip.Conflict{Addr: netip.MustParseAddr("10.0.0.101"), MAC: mac(8), Link: 2}) // not served here
 	if got, n := c.now(); n != 0 || len(got) != 0 || defended != 0 {
 		t.Errorf("%d claims: %+v", n, got)
 	}
 	for range 3 {
-		c.heard(vip.Claim{Addr: a, MAC: mac(8), Link: 2})
+		c.heard(vip.Conflict{Addr: a, MAC: mac(8), Link: 2})
 	}
-	c.heard(vip.Claim{Addr: a, MAC: mac(9), Link: 2})
+	c.heard(vip.Conflict{Addr: a, MAC: mac(9), Link: 2})
 	got, n := c.now()
 	if n != 4 || len(got) != 2 || got[0].Member != "lb2" || got[1].Count != 3 || got[1].Port != "port7" || defended != 4 {
 		t.Errorf("%d claims, defended %d times: %+v", n, defended, got)
@@ -145,7 +145,7 @@ func TestVRRPRouterThatPreemptsIsNoConflict(t *testing.T) {
 				deferred: make(chan deferredClaim, 1),
 			}
 			go c.judgeDeferred(t.Context())
-			c.heard(vip.Claim{Addr: netip.MustParseAddr("10.0.0.100"), MAC: net.HardwareAddr{2, 0, 0, 0, 0, 8}, Link: 2})
+			c.heard(vip.Conflict{Addr: netip.MustParseAddr("10.0.0.100"), MAC: net.HardwareAddr{2, 0, 0, 0, 0, 8}, Link: 2})
 			time.Sleep(preemptionClaims / 2)
 			yielded.Store(tt.yields)
 			time.Sleep(preemptionClaims)
@@ -167,7 +167,7 @@ func TestFloodOfConflictsDoesNotFloodTheLog(t *testing.T) {
 		port:   func(int, []byte) string { return "" },
 	}
 	for i := range byte(100) {
-		c.judge(vip.Claim{Addr: netip.MustParseAddr("10.0.0.100"), MAC: net.HardwareAddr{2, 0, 0, 0, 0, i}}, "eth0")
+		c.judge(vip.Conflict{Addr: netip.MustParseAddr("10.0.0.100"), MAC: net.HardwareAddr{2, 0, 0, 0, 0, i}}, "eth0")
 	}
 	for line, want := range map[string]int{"another machine claims": maxConflictLines, "not logging further": 1, "A MEMBER CLAIMS": 1} {
 		if got := strings.Count(log.String(), line); got != want {

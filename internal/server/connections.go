@@ -37,7 +37,7 @@ func (srv *Server) connectionRoutes(node, control *http.ServeMux) {
 
 // askNamed executes a request about connections on the member of that name.
 func askNamed[In, Out any](ctx context.Context, srv *Server, name, path string, in In, here func(context.Context, In) (Out, error)) (out Out, err error) {
-	s := srv.Node.Known()
+	s := srv.Node.LastKnownState()
 	n, ok := s.NodeByName(name)
 	if !ok {
 		return out, noNode(s, name)

@@ -71,11 +71,11 @@ func (srv *Server) RemoveDead(ctx context.Context) {
 			return
 		}
 		after := srv.File.Config().Raft.RemoveDeadAfter
-		if after == 0 || !srv.defaultRaft().Standing().Leading {
+		if after == 0 || !srv.defaultRaft().Status().Leading {
 			watch = deadWatch{}
 			continue
 		}
-		dead, due := watch.step(boottime.Now(), srv.defaultRaft().Standing().Term, after, srv.liveness())
+		dead, due := watch.step(boottime.Now(), srv.defaultRaft().Status().Term, after, srv.liveness())
 		if !due {
 			continue
 		}

@@ -44,7 +44,7 @@ func (srv *Server) dumpState(context.Context, struct{}) (*state.State, error) {
 	if srv.Node == nil {
 		return nil, nil
 	}
-	s := srv.Node.Known()
+	s := srv.Node.LastKnownState()
 	return &state.State{
 		Format: s.Format, ClusterID: s.ClusterID, Level: s.Level, Version: s.Version, Epoch: s.Epoch, Heartbeat: s.Heartbeat,
 		Nodes: s.Nodes, Removed: s.Removed, Instances: s.Instances, Groups: s.Groups, Holders: s.Holders, Lost: s.Lost,

@@ -58,7 +58,7 @@ func (srv *Server) doctorRoutes(node, control *http.ServeMux) {
 // doctor examines the cluster. It sends each request to all members in parallel, one request after
 // the other, and combines the results.
 func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
-	s, began := srv.Node.Known(), time.Now()
+	s, began := srv.Node.LastKnownState(), time.Now()
 	if !s.Founded() {
 		return srv.doctorBeforeBootstrap(ctx)
 	}
@@ -202,8 +202,8 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	if fault := srv.Node.DiskHealth().Fault; fault != "" {
 		f.FsyncError = display.Clean(fault)
 	}
-	f.Routed = isRouted(srv.Node.Known()) || len(onlyByARP(srv.File.Config(), srv.Node.Known().Instances)) == 0 && !srv.File.Config().OnlyARP()
-	f.OnLoopback = len(srv.File.Config().Delivered(srv.Node.Known().Instances, config.ByProvider)) > 0
+	f.Routed = isRouted(srv.Node.LastKnownState()) || len(onlyByARP(srv.File.Config(), srv.Node.LastKnownState().Instances)) == 0 && !srv.File.Config().OnlyARP()
+	f.OnLoopback = len(srv.File.Config().Delivered(srv.Node.LastKnownState().Instances, config.ByProvider)) > 0
 	addOwnProblems(&f, st)
 	if err == nil && srv.Resolver != nil {
 		probed := slices.Concat(srv.guestProblems(), srv.fencingAdvice(), srv.cloudAdvice(f.Services), srv.localRouteProblems(), srv.drainProblems(ctx), srv.serviceCaveats(ctx), srv.clientLinkProblems(ctx),
@@ -215,7 +215,7 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 }
 
 func (srv *Server) doctorSubject(ctx context.Context) doctor.Subject {
-	s := srv.Node.Known()
+	s := srv.Node.LastKnownState()
 	self := srv.Node.Self()
 	out := doctor.Subject{
 		Name: self.Name, Address: srv.Node.Advertise(), Witness: self.Witness,
@@ -295,7 +295,7 @@ func (srv *Server) membersOf(ids []string) ([]state.NodeRecord, error) {
 	if len(ids) > doctor.MaxNodes {
 		return nil, state.Refuse(state.CodeBadRequest, "", "%d nodes: must be at most %d", len(ids), doctor.MaxNodes)
 	}
-	s := srv.Node.Known()
+	s := srv.Node.LastKnownState()
 	var out []state.NodeRecord
 	for i, id := range ids {
 		n, ok := s.Nodes[id]

@@ -117,7 +117,7 @@ func explainHeartbeat(s *state.State, reports []cluster.SeenReport, seen map[str
 			h.Mode = api.HeartbeatFixed
 		}
 		switch {
-		case r.MinHeartbeat > max(need, a.Floor) && health.IsRestarting(r.Hint):
+		case r.MinHeartbeat > max(need, a.Floor) && health.IsRestarting(r.Health):
 			h.Why, h.FallsAfter, h.Restarting = node.Name+" has begun a restart; the timeout falls when that node is back or removed", time.Time{}, node.Name
 		case r.MinHeartbeat > max(need, a.Floor) && s.Pair.Tiebreak.Mode == state.TiebreakRouted:
 			h.Why, h.FallsAfter = "tiebreak routed waits as long as keepalived", time.Time{}

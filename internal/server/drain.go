@@ -74,7 +74,7 @@ func (srv *Server) awaitProviderAfter(ctx context.Context, in api.DrainRequest) 
 			return srv.awaitsProvider(t, ended)
 		}
 		s := srv.Node.State()
-		leadsDrained := s.Drained(s.Nodes[t.Group.Standing().LeaderID], t.ID) // its report may still claim the addresses
+		leadsDrained := s.Drained(s.Nodes[t.Group.Status().LeaderID], t.ID) // its report may still claim the addresses
 		return srv.undelivered(t, func(a api.Announcer) bool { return !leadsDrained && ended(a) })
 	})
 }
@@ -178,13 +178,13 @@ func (srv *Server) awaitSuccessor(ctx context.Context, leaving state.NodeRecord,
 	}
 	hasLogs := func(t GroupView, id string) bool {
 		g := srv.Node.Group(t.ID)
-		lags := g != nil && g.Standing().Leading && !g.HasLog(id)
+		lags := g != nil && g.Status().Leading && !g.HasLog(id)
 		return log.HasLog(id) && !lags
 	}
 	ctx, cancel := context.WithTimeout(ctx, successorWithin)
 	defer cancel()
 	for {
-		if !log.Standing().Leading {
+		if !log.Status().Leading {
 			return srv.unconfirmed()
 		}
 		err := refuseUnless(hasLogs)

@@ -30,7 +30,7 @@ func (d *drainTimes) note(nodeID string, at time.Time) {
 
 // DrainTimes returns when the drained nodes were drained, by node ID, as far as any member knows it.
 func (srv *Server) DrainTimes() map[string]time.Time {
-	s := srv.Node.Known()
+	s := srv.Node.LastKnownState()
 	var reports map[string]health.Seen
 	if anyDrained(s) { // the ownership loop calls this in each iteration
 		reports = srv.Reports.Seen()

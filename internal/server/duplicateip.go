@@ -77,7 +77,7 @@ func (c *ConflictDetector) listen() { c.listener.Listen(slices.Concat(c.virtual,
 // uses reports whether a claim is for this node's own address, on the link that has it. A virtual
 // router's MAC address is ignored: it belongs to whichever router is master (RFC 9568 7.3), and so
 // identifies no machine.
-func (c *ConflictDetector) uses(claim vip.Claim, links []vip.Link) bool {
+func (c *ConflictDetector) uses(claim vip.Conflict, links []vip.Link) bool {
 	c.listening.Lock()
 	own := slices.Contains(c.own, claim.Addr)
 	c.listening.Unlock()
@@ -93,7 +93,7 @@ func virtualMAC(mac net.HardwareAddr) bool {
 
 // noteDuplicateIP records another machine's claim of this node's own address. A new claimant is
 // accepted only if the links were just listed, because its warning stays for a long time.
-func (c *ConflictDetector) noteDuplicateIP(claim vip.Claim, link string, fresh bool) {
+func (c *ConflictDetector) noteDuplicateIP(claim vip.Conflict, link string, fresh bool) {
 	mac, now := claim.MAC.String(), boottime.Now()
 	by, member := claimant{claim.Addr, mac}, c.member(mac)
 	c.mu.Lock()

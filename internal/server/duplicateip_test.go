@@ -40,10 +40,10 @@ func TestDuplicateNodeIPIsDetected(t *testing.T) {
 		member:   func(m string) string { return map[string]string{mac(9).String(): "lb2"}[m] },
 		took:     func() time.Duration { return boottime.Now() },
 		port:     func(int, []byte) string { return "" },
-		listener: vip.NewClaimListener(nil, func(vip.Claim) {}),
+		listener: vip.NewConflictListener(nil, func(vip.Conflict) {}),
 	}
 	c.setOwn([]netip.Addr{own})
-	for _, none := range []vip.Claim{
+	for _, none := range []vip.Conflict{
 		{Addr: own, MAC: mac(1), Link: 2},
 		{Addr: own, MAC: mac(2), Link: 2}, // its other interfaces answer for it
 		{Addr: own, MAC: mac(3), Link: 2},
@@ -61,11 +61,11 @@ func TestDuplicateNodeIPIsDetected(t *testing.T) {
 	}
 	c.asked = 0 // a second later
 	for range 3 {
-		c.heard(vip.Claim{Addr: own, MAC: mac(8), Link: 2})
+		c.heard(vip.Conflict{Addr: own, MAC: mac(8), Link: 2})
 	}
-	c.heard(vip.Claim{Addr: own, MAC: mac(7), Link: 2}) // the links were listed before: may be a new one
+	c.heard(vip.Conflict{Addr: own, MAC: mac(7), Link: 2}) // the links were listed before: may be a new one
 	c.asked = 0
-	c.heard(vip.Claim{Addr: own, MAC: mac(9), Link: 2}) // a member, at whatever time
+	c.heard(vip.Conflict{Addr: own, MAC: mac(9), Link: 2}) // a member, at whatever time
 	got, reported := c.duplicateIPs(), c.ReportedDuplicateIPs()
 	if len(got) != 2 || len(reported) != 2 || got[0].Member != "lb2" || got[1].Count != 3 || got[1].MAC != mac(8).String() {
 		t.Fatalf("duplicates: %+v, reported %+v", got, reported)

@@ -67,7 +67,7 @@ func (srv *Server) tokenWithFiles(ctx context.Context, in api.TokenRequest) (api
 	file := srv.File.Config()
 	// Without the drop-in, the keepalived of a machine from the same image starts at its next boot.
 	dropIns := srv.Host.KeepalivedDropIns()
-	if len(dropIns) > 0 || len(health.DutiesOf(file, srv.Node.Known().Instances).Instances) > 0 {
+	if len(dropIns) > 0 || len(health.DutiesOf(file, srv.Node.LastKnownState().Instances).Instances) > 0 {
 		token.Files = slices.Concat(file.Files, ownPrograms(file), dropIns)
 	}
 	return token, err

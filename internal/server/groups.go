@@ -30,8 +30,8 @@ type Owner interface {
 type Group interface {
 	// Changed is closed when the group's state or standing changes.
 	Changed() <-chan struct{}
-	Standing() group.Standing
-	Contact(nodeID string) (time.Duration, bool)
+	Status() group.Status
+	LastAck(nodeID string) (time.Duration, bool)
 }
 
 // A Reader reads the state of a group on this node.
@@ -128,7 +128,7 @@ func (srv *Server) reporting(t GroupView, reports map[string]health.Seen) []poli
 // liveness from this node's contacts as the leader of leads.
 func (srv *Server) electable(t GroupView, leads Group) []policy.Node {
 	s := srv.Node.State()
-	return srv.candidates(t, srv.Reports.Seen(), func(id string) bool { return contact(leads.Contact).recent(s, id) })
+	return srv.candidates(t, srv.Reports.Seen(), func(id string) bool { return contact(leads.LastAck).recent(s, id) })
 }
 
 // ownerID returns the owner of a group as far as this node knows without asking, or "".
@@ -136,7 +136,7 @@ func (srv *Server) ownerID(t GroupView) string {
 	if t.Owner.View().Owning {
 		return srv.Node.Self().NodeID
 	}
-	if standing := t.Group.Standing(); health.Owns(health.In(t.ID, srv.Reports.Seen()))(standing.LeaderID, standing.Term) {
+	if standing := t.Group.Status(); health.Owns(health.In(t.ID, srv.Reports.Seen()))(standing.LeaderID, standing.Term) {
 		return standing.LeaderID
 	}
 	return ""
@@ -174,7 +174,7 @@ func (srv *Server) refuseSilencesAmong(candidates func(GroupView) []policy.Node,
 // group's leader. The request must name the group by its ID.
 func inGroup[In, Out any](ctx context.Context, srv *Server, t GroupView, path string, in In, here func(context.Context, In) (Out, error)) (Out, error) {
 	return callLeader(ctx, srv, func() (bool, string, error) {
-		standing := t.Group.Standing()
+		standing := t.Group.Status()
 		if standing.Leading {
 			return true, "", nil
 		}
@@ -195,7 +195,7 @@ func (srv *Server) noLeaderOf(t GroupView) error {
 
 // awaitLeader waits out an election, and returns a refusal if the group still has no leader.
 func (srv *Server) awaitLeader(ctx context.Context, t GroupView) error {
-	if !srv.await(ctx, leaderWait, func() bool { return t.Group.Standing().LeaderID != "" }) {
+	if !srv.await(ctx, leaderWait, func() bool { return t.Group.Status().LeaderID != "" }) {
 		return srv.noLeaderOf(t)
 	}
 	return nil

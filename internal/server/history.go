@@ -32,7 +32,7 @@ func (srv *Server) History() []api.Move {
 // movesOf returns the history of a group, with a takeover that a stand-in could not record yet.
 func movesOf(t GroupView) []state.Move {
 	moves := t.State().Moves
-	if view := t.Owner.View(); view.Unrecorded != nil && (view.Owning || t.Group.Standing().LeaderID == "") {
+	if view := t.Owner.View(); view.Unrecorded != nil && (view.Owning || t.Group.Status().LeaderID == "") {
 		m := *view.Unrecorded
 		m.Seq = 1
 		if len(moves) > 0 {

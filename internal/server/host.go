@@ -28,7 +28,7 @@ type Host interface {
 	Reach(ctx context.Context, ip netip.Addr, every time.Duration) (vip.Observation, error)
 	Connect(ctx context.Context, address string) error
 	Hello(ctx context.Context, address string, secret pki.Secret, external *pki.External, nodeID string) (cluster.Hello, error)
-	NewConflictListener(log *slog.Logger, sink func(vip.Claim)) ConflictListener
+	NewConflictListener(log *slog.Logger, sink func(vip.Conflict)) ConflictListener
 	Gather(context.Context, doctor.Subject) (doctor.Facts, error)
 	Probe(context.Context, doctor.Subject, doctor.Plan) (doctor.Probed, error)
 	LocalRoute(netip.Addr) (route string, found bool)
@@ -37,7 +37,7 @@ type Host interface {
 	UnitsOfProcesses(name string) map[int]string
 }
 
-// A ConflictListener is a *vip.ClaimListener.
+// A ConflictListener is a *vip.ConflictListener.
 type ConflictListener interface {
 	Listen([]netip.Addr)
 	Run(context.Context) error
@@ -58,11 +58,11 @@ func (Linux) Observe(ctx context.Context, link string, ip netip.Addr, every time
 }
 
 func (Linux) Reach(ctx context.Context, ip netip.Addr, every time.Duration) (vip.Observation, error) {
-	return vip.Reach(ctx, ip, every)
+	return vip.Ping(ctx, ip, every)
 }
 
-func (Linux) NewConflictListener(log *slog.Logger, sink func(vip.Claim)) ConflictListener {
-	return vip.NewClaimListener(log, sink)
+func (Linux) NewConflictListener(log *slog.Logger, sink func(vip.Conflict)) ConflictListener {
+	return vip.NewConflictListener(log, sink)
 }
 
 func (Linux) Hello(ctx context.Context, address string, secret pki.Secret, external *pki.External, nodeID string) (cluster.Hello, error) {

@@ -32,8 +32,8 @@ func (srv *Server) leases(w http.ResponseWriter, r *http.Request) {
 	defer timer.Stop()
 	for {
 		changed := srv.Node.Changed()
-		standing, view := t.Group.Standing(), t.Owner.View()
-		known := srv.Node.Known()
+		standing, view := t.Group.Status(), t.Owner.View()
+		known := srv.Node.LastKnownState()
 		l := api.Lease{Group: t.Name, Term: standing.Term, Unfenced: known.Tiebreak.Mode.StandsIn() && len(known.Nodes) == 2}
 		next := leaseResend
 		if left := standing.LeaseUntil - boottime.Now(); left > 0 && standing.Leading && view.Owning && view.Term == standing.Term {

@@ -85,7 +85,7 @@ func (srv *Server) peers(_ context.Context, in api.PeersRequest) (api.Done, erro
 			return api.Done{}, state.Refuse(state.CodeBadRequest, "", "%s", err)
 		}
 	}
-	return api.Done{}, srv.Node.SeekAt(in.Addresses)
+	return api.Done{}, srv.Node.SetPeerAddresses(in.Addresses)
 }
 
 func noNode(s *state.State, name string) error {
@@ -212,7 +212,7 @@ func (srv *Server) removeNode(ctx context.Context, in api.NodeRequest) (n state.
 	left = srv.votersWithout(n.ID)
 	stopped := srv.Tiebreaker != nil && srv.Tiebreaker.HasRelieved(n.ID) // its last reply may still be recent
 	if !stopped && slices.ContainsFunc(srv.Node.Groups(), func(id string) bool {
-		return neededForMajority(answering(s, srv.Node.Self().NodeID, srv.Node.SuffragesIn(id), srv.defaultRaft().Contact), n.Name)
+		return neededForMajority(answering(s, srv.Node.Self().NodeID, srv.Node.SuffragesIn(id), srv.defaultRaft().LastAck), n.Name)
 	}) {
 		api.Progress(ctx, "removing %s from the voters of every group", n.Name)
 		err = srv.Node.WithdrawAndRemove(ctx, n.ID)
@@ -242,7 +242,7 @@ const newLeader = time.Second
 func (srv *Server) awaitQuorumWithout(ctx context.Context, s *state.State, removed state.NodeRecord) error {
 	began, heartbeat := time.Now(), s.Heartbeat.Current
 	for {
-		err := srv.refuseWithout(s, removed, srv.defaultRaft().Contact)
+		err := srv.refuseWithout(s, removed, srv.defaultRaft().LastAck)
 		if err == nil {
 			err = srv.refuseWithout(s, removed, srv.contactNow(ctx, s, removed.ID))
 		}
@@ -250,7 +250,7 @@ func (srv *Server) awaitQuorumWithout(ctx context.Context, s *state.State, remov
 			return nil
 		}
 		within := newLeader
-		if slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return electing(t.Group.Standing(), heartbeat) }) {
+		if slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return electing(t.Group.Status(), heartbeat) }) {
 			within += electionsWithin * heartbeat
 		}
 		if time.Since(began) > within || wait.Sleep(ctx, 20*time.Millisecond) != nil {
@@ -264,7 +264,7 @@ const electionsWithin = 3
 
 // electing reports whether a group has no leader. Raft keeps naming the previous leader for a
 // heartbeat timeout, while a live leader is heard every third of that timeout.
-func electing(g group.Standing, heartbeat time.Duration) bool {
+func electing(g group.Status, heartbeat time.Duration) bool {
 	return !g.Leading && (g.LeaderID == "" || g.Heard > heartbeat/2)
 }
 
@@ -280,7 +280,7 @@ func (c contact) recent(s *state.State, id string) bool {
 // contactNow checks that the members that answered recently, except one, still answer. Otherwise a
 // voter that has just died would count towards the majority that a removal must leave.
 func (srv *Server) contactNow(ctx context.Context, s *state.State, but string) contact {
-	there := srv.Node.Answer(ctx, func(id string) bool { return id != but && contact(srv.defaultRaft().Contact).recent(s, id) })
+	there := srv.Node.Probe(ctx, func(id string) bool { return id != but && contact(srv.defaultRaft().LastAck).recent(s, id) })
 	return func(id string) (time.Duration, bool) { return 0, there[id] }
 }
 
@@ -304,11 +304,11 @@ func (srv *Server) refuseWithout(s *state.State, removed state.NodeRecord, heard
 // vote that the next leader needs. A node that does not answer no longer counts as a leader. The
 // default group is skipped, because its leader executes the removal.
 func (srv *Server) refuseLeader(s *state.State, removed state.NodeRecord) error {
-	if !contact(srv.defaultRaft().Contact).recent(s, removed.ID) {
+	if !contact(srv.defaultRaft().LastAck).recent(s, removed.ID) {
 		return nil
 	}
 	for _, t := range srv.Daemon.Groups() {
-		if t.ID != state.DefaultGroup && t.Group.Standing().LeaderID == removed.ID {
+		if t.ID != state.DefaultGroup && t.Group.Status().LeaderID == removed.ID {
 			return state.Refuse(state.CodeLastVoter, "move the group to another node first: raftvip transfer -g "+t.Name, "%s is the leader of group %s", removed.Name, t.Name)
 		}
 	}
@@ -329,7 +329,7 @@ func noMajorityWithout(s *state.State, name, group string, silent []string) erro
 
 // voters reports, by name, whether each voter of the default group answers this leader.
 func (srv *Server) voters(s *state.State) map[string]bool {
-	return answering(s, srv.Node.Self().NodeID, srv.Node.Suffrages(), srv.defaultRaft().Contact)
+	return answering(s, srv.Node.Self().NodeID, srv.Node.Suffrages(), srv.defaultRaft().LastAck)
 }
 
 // answering reports, by name, whether each voter answers. A removed member that is still in Raft's
@@ -374,7 +374,7 @@ func (srv *Server) nodePromote(ctx context.Context, in api.NodeRequest) (api.Don
 		return api.Done{}, noNode(s, in.Node)
 	}
 	if srv.Node.Suffrages()[n.ID] == cluster.SuffrageVoter {
-		if !srv.Node.Group(state.DefaultGroup).Current() {
+		if !srv.Node.Group(state.DefaultGroup).UpToDate() {
 			return api.Done{}, srv.unconfirmed()
 		}
 		return api.Done{Message: n.Name + " is already a voter"}, nil
@@ -402,7 +402,7 @@ func (srv *Server) stay() {
 func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.Done, error) {
 	self := srv.Node.Self()
 	s := srv.Node.State()
-	if srv.defaultRaft().Standing().Leading && len(s.Nodes) > 1 {
+	if srv.defaultRaft().Status().Leading && len(s.Nodes) > 1 {
 		if err := srv.awaitQuorumWithout(ctx, s, s.Nodes[self.NodeID]); err != nil {
 			return api.Done{}, err
 		}
@@ -412,12 +412,12 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 	}
 	// The default group last: its leader removes this node.
 	for _, t := range slices.Backward(srv.Daemon.Groups()) {
-		if !t.Group.Standing().Leading || len(s.Nodes) < 2 {
+		if !t.Group.Status().Leading || len(s.Nodes) < 2 {
 			continue
 		}
 		api.Progress(ctx, "handing over%s", ofGroups([]string{t.Name}))
 		if err := retryHandOver(ctx, func() error {
-			if !t.Group.Standing().Leading {
+			if !t.Group.Status().Leading {
 				return nil
 			}
 			return t.Owner.Move(ctx, &owner.Request{Reason: cause.Leave.Text(self.Name), Leaves: true, Anyone: in.Force})

@@ -149,10 +149,10 @@ func TestRecoveredClusterKeepsItsFirstLeader(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		dt.Must[api.Recovered](all[2], api.PathRecover, api.RecoverRequest{Survivors: []string{"n3", "n4"}})
 		time.Sleep(2 * time.Second)
-		first := all[2].Node().Group(state.DefaultGroup).Standing()
+		first := all[2].Node().Group(state.DefaultGroup).Status()
 		w.AwaitOwner(dt.VIP, all[2])
 		time.Sleep(time.Second)
-		if now := all[2].Node().Group(state.DefaultGroup).Standing(); !now.Leading || now.Term != first.Term {
+		if now := all[2].Node().Group(state.DefaultGroup).Status(); !now.Leading || now.Term != first.Term {
 			t.Errorf("the leader of term %d is now %+v", first.Term, now)
 		}
 	})

@@ -46,9 +46,9 @@ type fixedGroup struct {
 	silent bool
 }
 
-func (g fixedGroup) Standing() group.Standing             { return group.Standing{LeaderID: g.leader} }
+func (g fixedGroup) Status() group.Status                 { return group.Status{LeaderID: g.leader} }
 func (g fixedGroup) Changed() <-chan struct{}             { return nil }
-func (g fixedGroup) Contact(string) (time.Duration, bool) { return time.Millisecond, !g.silent }
+func (g fixedGroup) LastAck(string) (time.Duration, bool) { return time.Millisecond, !g.silent }
 
 func TestLeaderOfAGroupIsNotRemoved(t *testing.T) {
 	s, b := state.New(), state.NodeRecord{ID: "b", Name: "b"}
@@ -71,13 +71,13 @@ func TestLeaderOfAGroupIsNotRemoved(t *testing.T) {
 
 func TestWhenAnElectionCountsAsInProgress(t *testing.T) {
 	for name, c := range map[string]struct {
-		g    group.Standing
+		g    group.Status
 		want bool
 	}{
-		"it leads":                       {group.Standing{Leading: true, LeaderID: "a"}, false},
-		"it hears the leader":            {group.Standing{LeaderID: "b", Heard: 400 * time.Millisecond}, false},
-		"it names one that is not heard": {group.Standing{LeaderID: "b", Heard: 600 * time.Millisecond}, true},
-		"it knows of none":               {group.Standing{}, true},
+		"it leads":                       {group.Status{Leading: true, LeaderID: "a"}, false},
+		"it hears the leader":            {group.Status{LeaderID: "b", Heard: 400 * time.Millisecond}, false},
+		"it names one that is not heard": {group.Status{LeaderID: "b", Heard: 600 * time.Millisecond}, true},
+		"it knows of none":               {group.Status{}, true},
 	} {
 		if got := electing(c.g, time.Second); got != c.want {
 			t.Errorf("%s: %v", name, got)

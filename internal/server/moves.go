@@ -20,7 +20,7 @@ func refuseHarm(nodes []policy.Node, owner, what, where string) error {
 func (srv *Server) findLoops(found *verdict.List, s *state.State) {
 	reports := srv.Reports.Seen()
 	for _, t := range srv.Daemon.Groups() {
-		leader := t.Group.Standing().LeaderID
+		leader := t.Group.Status().LeaderID
 		if loop := health.In(t.ID, reports)[leader].Loop; loop != "" {
 			found.Add(verdict.MoveLoop, s.Nodes[leader].Name, "the addresses move in a loop: %s", display.Clean(loop)).Groups = []string{t.Name}
 		}
@@ -31,7 +31,7 @@ func (srv *Server) findLoops(found *verdict.List, s *state.State) {
 func (srv *Server) findWaitingFailbacks(found *verdict.List) {
 	reports := srv.Reports.Seen()
 	for _, t := range srv.Daemon.Groups() {
-		for _, n := range policy.AwaitingHooks(srv.reporting(t, reports), t.Group.Standing().LeaderID) {
+		for _, n := range policy.AwaitingHooks(srv.reporting(t, reports), t.Group.Status().LeaderID) {
 			p := found.Add(verdict.FailbackWaits, n.Name, "%s is preferred, and takes over when its %s has ended", n.Name, n.Hooks.Preparing)
 			p.Groups = []string{t.Name}
 		}

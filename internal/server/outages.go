@@ -25,13 +25,13 @@ func (srv *Server) acceptOutage(ctx context.Context, in outage.Offer) (struct{},
 }
 
 func (srv *Server) offerOutage(ctx context.Context, leader string, o outage.Offer) error {
-	return srv.Node.Call(ctx, srv.Node.Known().Nodes[leader].Address, pathOutage, o, nil)
+	return srv.Node.Call(ctx, srv.Node.LastKnownState().Nodes[leader].Address, pathOutage, o, nil)
 }
 
 func (srv *Server) outageSource() outage.Source {
 	groups := func() (all []outage.Group) {
 		for _, t := range srv.Daemon.Groups() {
-			standing := t.Group.Standing()
+			standing := t.Group.Status()
 			last, _ := (&state.State{Moves: movesOf(t)}).LastMove(t.Name)
 			awaits := func(m state.Move) bool {
 				view := t.Owner.View()
@@ -47,6 +47,6 @@ func (srv *Server) outageSource() outage.Source {
 	problems := func() []api.Problem { return srv.StatusHere().Problems }
 	return outage.Source{
 		Self: srv.Node.Self().NodeID, Routers: srv.routersHere, Writable: func() bool { return srv.Node.DiskHealth().Fault == "" },
-		Changed: srv.Node.Changed, Cluster: srv.Node.Known, Groups: groups, Reports: srv.Reports.Seen, Problems: problems, Offer: srv.offerOutage,
+		Changed: srv.Node.Changed, Cluster: srv.Node.LastKnownState, Groups: groups, Reports: srv.Reports.Seen, Problems: problems, Offer: srv.offerOutage,
 	}
 }

@@ -99,7 +99,7 @@ type changeWatch struct {
 }
 
 // quiet reports whether the last change was more than settleAfter ago.
-func (c *changeWatch) quiet(now time.Duration, s group.Standing) bool {
+func (c *changeWatch) quiet(now time.Duration, s group.Status) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s.LeaderID != c.leader || s.Term != c.term || c.at == 0 {
@@ -135,7 +135,7 @@ func (srv *Server) viewOwnership(ctx context.Context, t GroupView) ownershipView
 	// Back off: a leader that is slow to own is busy, and each poll sends it another request.
 	for pause := settlePoll; ; pause += pause / 2 {
 		changed := t.Group.Changed()
-		standing := t.Group.Standing()
+		standing := t.Group.Status()
 		quiet := srv.changes.of(t.ID, srv.Node.State()).quiet(boottime.Now(), standing)
 		seen := srv.viewNow(t, standing, func(leader string, answer *api.Ownership) error { return srv.askOwner(ctx, t, leader, answer) })
 		switch {
@@ -160,7 +160,7 @@ var errNotAsked = errors.New("this view does not query other nodes")
 func notAsked(string, *api.Ownership) error { return errNotAsked }
 
 // viewNow polls the ownership once. ask sends the request to the leader.
-func (srv *Server) viewNow(t GroupView, standing group.Standing, ask func(leader string, answer *api.Ownership) error) ownershipView {
+func (srv *Server) viewNow(t GroupView, standing group.Status, ask func(leader string, answer *api.Ownership) error) ownershipView {
 	self, s := srv.Node.Self(), t.State()
 	if standing.Leading {
 		if own, err := srv.ownershipIn(t); err == nil {
@@ -176,7 +176,7 @@ func (srv *Server) viewNow(t GroupView, standing group.Standing, ask func(leader
 	}
 	in.quorum, in.noneCan = srv.Quorum.state()
 	in.noneCan = in.noneCan && !hasThirdVote(srv.tiebreak()) // the peer may be a majority by itself
-	if f := srv.Node.Barred(); f != nil && f.Kind == identity.FindingSucceeded {
+	if f := srv.Node.FencedOut(); f != nil && f.Kind == identity.FindingSuperseded {
 		in.outdated = f.Text
 	}
 	if standing.LeaderID == "" || standing.LeaderID == self.NodeID {
@@ -268,7 +268,7 @@ func (srv *Server) ownership(_ context.Context, in api.OwnerRequest) (api.Owners
 
 // ownershipIn refuses unless this node leads the group.
 func (srv *Server) ownershipIn(t GroupView) (api.Ownership, error) {
-	standing := t.Group.Standing()
+	standing := t.Group.Status()
 	view := t.Owner.View()
 	self, s := srv.Node.Self(), t.State()
 	if !standing.Leading {

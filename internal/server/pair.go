@@ -56,7 +56,7 @@ func (srv *Server) viewWithoutPeer(t GroupView, seen ownershipView) ownershipVie
 	switch peer := tiebreak.Away; {
 	case slices.Contains(peer.Serves, t.ID):
 		seen.owner, seen.known, seen.why = peer.Name, true, "its frames on the LAN show that"
-	case t.Group.Standing().LeaseUntil <= boottime.Now():
+	case t.Group.Status().LeaseUntil <= boottime.Now():
 		// The peer may have the third vote, or stand in.
 		seen.known, seen.why = peer.Stopped || peer.Gone, tiebreak.Problems[0].What
 	}
@@ -78,14 +78,14 @@ func (srv *Server) awayPeer() *api.AwayPeer {
 }
 
 // followsPeer reports whether the peer leads a group. It counts as away while it is silent in any other group.
-func followsPeer(s group.Standing, timeout time.Duration) bool {
+func followsPeer(s group.Status, timeout time.Duration) bool {
 	return !s.Leading && s.LeaderID != "" && s.Heard < timeout
 }
 
 // askForToken creates a token. A survivor that cannot commit one keeps it for its peer's replacement.
 func (srv *Server) askForToken(ctx context.Context, in api.TokenRequest) (api.Token, error) {
 	peer, g := srv.awayPeer(), srv.Node.Group(state.DefaultGroup)
-	if peer == nil || g.Current() || followsPeer(g.Standing(), srv.Node.State().Heartbeat.Current) {
+	if peer == nil || g.UpToDate() || followsPeer(g.Status(), srv.Node.State().Heartbeat.Current) {
 		return askChange(ctx, srv, api.PathToken, in, asLeader(srv, srv.tokenCreate))
 	}
 	in.TTL, in.Uses = min(in.TTL, survivorTokenTTL), min(in.Uses, 1)
@@ -101,9 +101,9 @@ func (srv *Server) askForToken(ctx context.Context, in api.TokenRequest) (api.To
 // askToRemove removes a member. With force, a survivor takes the third vote from its silent peer first.
 func (srv *Server) askToRemove(ctx context.Context, in api.NodeRequest) (api.Done, error) {
 	if peer := srv.awayPeer(); peer != nil {
-		switch n, _ := srv.Node.Known().NodeByName(in.Node); {
+		switch n, _ := srv.Node.LastKnownState().NodeByName(in.Node); {
 		case n.Name != peer.Name:
-		case !in.Force && !srv.Node.Group(state.DefaultGroup).Current():
+		case !in.Force && !srv.Node.Group(state.DefaultGroup).UpToDate():
 			return api.Done{}, state.Refuse(state.CodeNoLeader, fmt.Sprintf("only if %s is off for good, run: raftvip node remove %[1]s --force", peer.Name),
 				"%s does not respond, and this node cannot tell whether it is off or only cut off", peer.Name)
 		case in.Force:
@@ -115,7 +115,7 @@ func (srv *Server) askToRemove(ctx context.Context, in api.NodeRequest) (api.Don
 			defer done()
 		}
 	}
-	removed, _ := srv.Node.Known().NodeByName(in.Node)
+	removed, _ := srv.Node.LastKnownState().NodeByName(in.Node)
 	done, err := askChange(ctx, srv, api.PathRemove, in, asLeader(srv, srv.nodeRemove))
 	if err == nil {
 		done.Message += srv.keptAfterRemoval(removed)
@@ -125,7 +125,7 @@ func (srv *Server) askToRemove(ctx context.Context, in api.NodeRequest) (api.Don
 
 // namesWholeSelf reports whether a request is about this node in all groups.
 func (srv *Server) namesWholeSelf(in api.DrainRequest) bool {
-	n, _ := srv.Node.Known().NodeByName(in.Node)
+	n, _ := srv.Node.LastKnownState().NodeByName(in.Node)
 	return in.Group == "" && n.ID == srv.Node.Self().NodeID
 }
 
@@ -136,7 +136,7 @@ func (srv *Server) undrainAlone(in api.DrainRequest) (api.Done, bool) {
 		return api.Done{}, false
 	}
 	srv.Tiebreaker.IgnoreDrain(true) // the peer may have a drain that this node has missed
-	if s := srv.Node.Known(); !hasDrain(s, s.Nodes[self.NodeID], "") {
+	if s := srv.Node.LastKnownState(); !hasDrain(s, s.Nodes[self.NodeID], "") {
 		return nothingToUndrain(s, self.Name, ""), true
 	}
 	return api.Done{Message: self.Name + " may own addresses again; until " + peer.Name + " is back or replaced, a restart of the daemon drains it again"}, true
@@ -158,7 +158,7 @@ func (srv *Server) commitUndrain(ctx context.Context) {
 
 // standsIn reports whether this node serves some group under a lease from the LAN.
 func (srv *Server) standsIn() bool {
-	return slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return t.Owner.View().Owning && t.Group.Standing().StandIn })
+	return slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return t.Owner.View().Owning && t.Group.Status().StandIn })
 }
 
 // owns reports whether this node owns some group.

@@ -10,15 +10,15 @@ import (
 // A peer that leads would not know a token that this node keeps, and must not be named for replacement.
 func TestWhenThePeerCommitsAToken(t *testing.T) {
 	for name, tt := range map[string]struct {
-		group.Standing
+		group.Status
 		want bool
 	}{
-		"it leads":                {group.Standing{LeaderID: "peer", Heard: time.Millisecond}, true},
-		"it has fallen silent":    {group.Standing{LeaderID: "peer", Heard: time.Second}, false},
-		"no leader is known":      {group.Standing{}, false},
-		"this node is the leader": {group.Standing{LeaderID: "self", Leading: true}, false},
+		"it leads":                {group.Status{LeaderID: "peer", Heard: time.Millisecond}, true},
+		"it has fallen silent":    {group.Status{LeaderID: "peer", Heard: time.Second}, false},
+		"no leader is known":      {group.Status{}, false},
+		"this node is the leader": {group.Status{LeaderID: "self", Leading: true}, false},
 	} {
-		if got := followsPeer(tt.Standing, time.Second); got != tt.want {
+		if got := followsPeer(tt.Status, time.Second); got != tt.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}

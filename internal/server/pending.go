@@ -27,7 +27,7 @@ const (
 // Pending explains the removals in an operator's reload that must wait for the owner's file. The owner
 // of a group needs no consent.
 func (srv *Server) Pending(ctx context.Context, in api.ConfigureRequest) (*api.PendingRemoval, error) {
-	s := srv.Node.Known()
+	s := srv.Node.LastKnownState()
 	removals := slices.DeleteFunc(placement.Removals(s.Instances, srv.proposed(s, in)), func(r placement.Removal) bool { return srv.leads(r.Group()) })
 	if in.Force || len(removals) == 0 {
 		return nil, nil
@@ -48,7 +48,7 @@ func (srv *Server) Pending(ctx context.Context, in api.ConfigureRequest) (*api.P
 // PendingUnattended is Pending for an edit that the daemon proposes by itself, whoever owns. If a removal
 // must wait, rest is what an owner applies meanwhile, or nil.
 func (srv *Server) PendingUnattended(ctx context.Context, in api.ConfigureRequest) (rest *api.ConfigureRequest, why *api.PendingRemoval) {
-	s := srv.Node.Known()
+	s := srv.Node.LastKnownState()
 	held, why := srv.heldBack(ctx, s, placement.Removals(s.Instances, srv.proposed(s, in)), func(string, placement.Removal) bool { return true })
 	owns := slices.ContainsFunc(s.Instances, func(in state.Instance) bool { return srv.leads(cmp.Or(in.Group, state.DefaultGroup)) })
 	if len(held) == 0 || !owns || len(in.Released) > 0 {
@@ -70,7 +70,7 @@ func (srv *Server) PendingUnattended(ctx context.Context, in api.ConfigureReques
 func (srv *Server) leaderOf(group string) string {
 	for _, t := range srv.Daemon.Groups() {
 		if t.Name == group {
-			return t.Group.Standing().LeaderID
+			return t.Group.Status().LeaderID
 		}
 	}
 	return ""

@@ -52,11 +52,11 @@ func (srv *Server) unpinAll(ctx context.Context) (warnings []string) {
 func (srv *Server) PinWarnings(ctx context.Context, next *config.Config) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, pinWithin)
 	defer cancel()
-	s, reports := srv.Node.Known(), srv.Reports.Seen()
+	s, reports := srv.Node.LastKnownState(), srv.Reports.Seen()
 	before, after := basePriorities(s, srv.File.Config()), basePriorities(s, next)
 	for _, t := range srv.Daemon.Groups() {
 		gain := check.Combine(after[t.Name]).Priority - check.Combine(before[t.Name]).Priority
-		holder := t.Group.Standing().LeaderID
+		holder := t.Group.Status().LeaderID
 		if gain == 0 || holder == "" {
 			continue
 		}

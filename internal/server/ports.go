@@ -23,7 +23,7 @@ func (srv *Server) portsOf(id string, owns bool, group *state.State, reports map
 	if !owns {
 		untested = "no owner can knock on it at the standby's own address"
 	}
-	for _, from := range srv.Node.Known().SortedNodes() {
+	for _, from := range srv.Node.LastKnownState().SortedNodes() {
 		h := reports[from.ID]
 		if h.NoKnock {
 			untested = "knocks are off on " + from.Name

@@ -39,8 +39,8 @@ func (srv *Server) judge(st *api.Status) {
 		addEach(verdict.RouteFailed, srv.Observers.Problems()...)
 	}
 	if !st.Standalone {
-		s, file := srv.Node.Known(), srv.File.Config()
-		addEach(verdict.LogFault, srv.Node.LogFault(), srv.Node.Unkept())
+		s, file := srv.Node.LastKnownState(), srv.File.Config()
+		addEach(verdict.LogFault, srv.Node.LogFault(), srv.Node.CacheFault())
 		addEach(verdict.OwnAddressLost, srv.Resolver.LostAddresses()...)
 		addEach(verdict.Placement, srv.Resolver.Warnings()...)
 		if file.Raft.OwnershipPos == (config.Pos{}) { // otherwise the operator chose it
@@ -50,7 +50,7 @@ func (srv *Server) judge(st *api.Status) {
 			found.Add(verdict.NoQuorum, "", "no quorum").Fix = noQuorumFix
 		}
 		srv.findMemberProblems(&found, s)
-		findSecondCluster(&found, s, srv.Node.Strangers())
+		findSecondCluster(&found, s, srv.Node.OtherClusters())
 		srv.findLoops(&found, s)
 		srv.findWaitingFailbacks(&found)
 		srv.findLacks(&found, s)
@@ -81,7 +81,7 @@ func (srv *Server) findMemberProblems(found *verdict.List, s *state.State) {
 			found.Add(verdict.OlderVersion, n.Name, "%s runs an older raftvip: the cluster stays at feature level %d until that node is upgraded", n.Name, s.FeatureLevel())
 		}
 	}
-	for _, l := range srv.Node.Returned() {
+	for _, l := range srv.Node.ReturnedNodes() {
 		found.Add(verdict.LostNodeBack, l.Name, "%s at %s is back, but the cluster was recovered without it, so it cannot vote or own addresses", l.Name, l.Address)
 	}
 }
@@ -149,7 +149,7 @@ func (srv *Server) guestProblems() []doctor.Problem {
 		return nil
 	}
 	routes, err := guest.GoogleRoutes()
-	onLoopback := srv.File.Config().Delivered(srv.Node.Known().Instances, config.ByProvider)
+	onLoopback := srv.File.Config().Delivered(srv.Node.LastKnownState().Instances, config.ByProvider)
 	problems := guestProblems(os.DirFS("/"), srv.Platform, routes, plans, onLoopback)
 	if err != nil {
 		problems = append(problems, doctor.Problem{Seen: "cannot " + err.Error(), Do: "run raftvip doctor again"})
@@ -193,7 +193,7 @@ func inMetadata(cloud machine.Platform, announcer string, words []string) bool {
 // localRouteProblems names the routes that make this node answer for a virtual address as a standby. The
 // guard silences them only on the address's own link, and only while it is in the kernel.
 func (srv *Server) localRouteProblems() (out []doctor.Problem) {
-	for _, addr := range srv.Node.Known().VirtualAddresses() {
+	for _, addr := range srv.Node.LastKnownState().VirtualAddresses() {
 		if route, found := srv.Host.LocalRoute(addr); found {
 			out = append(out, doctor.Problem{
 				Serious: true, Seen: fmt.Sprintf("a route of type local covers %s, so as a standby this node answers for it wherever the guard does not reach, as for its own programs", addr),

@@ -182,7 +182,7 @@ func (srv *Server) WatchQuorum(ctx context.Context) {
 	reported := boottime.Now()
 	for {
 		changed := srv.Node.Changed()
-		s, standing := srv.Node.Known(), srv.defaultRaft().Standing()
+		s, standing := srv.Node.LastKnownState(), srv.defaultRaft().Status()
 		_, successor := srv.Node.Epoch()
 		_, member := s.Nodes[srv.Node.Self().NodeID]
 		switch now := boottime.Now(); {
@@ -206,7 +206,7 @@ func (srv *Server) WatchQuorum(ctx context.Context) {
 			case <-changed:
 				changed = srv.Node.Changed()
 				// Stop waiting when the leader changes, so that no change is missed.
-				waiting = srv.defaultRaft().Standing().LeaderID == standing.LeaderID
+				waiting = srv.defaultRaft().Status().LeaderID == standing.LeaderID
 			case <-ctx.Done():
 				return
 			}
@@ -215,8 +215,8 @@ func (srv *Server) WatchQuorum(ctx context.Context) {
 }
 
 func (srv *Server) pollVoters(ctx context.Context, s *state.State) {
-	answers, led := srv.Node.Answering(ctx)
-	if srv.defaultRaft().Standing().LeaderID != "" || ctx.Err() != nil {
+	answers, led := srv.Node.ProbeAll(ctx)
+	if srv.defaultRaft().Status().LeaderID != "" || ctx.Err() != nil {
 		return
 	}
 	poll := quorumPoll{led: led, standsIn: srv.standsIn()}

@@ -42,7 +42,7 @@ func refuseRecovery(in recoverySurvey) error {
 	case in.later != "":
 		return state.Refuse(state.CodeAlreadyExists, fmt.Sprintf("run raftvip reset, and paste here the line that %s prints for: raftvip token create --replace %s", in.later, in.self),
 			"the cluster was recovered already: %s is a member of the recovered cluster", in.later)
-	case in.barred != nil && in.barred.Kind != identity.FindingSucceeded && in.barred.Kind != identity.FindingBack:
+	case in.barred != nil && in.barred.Kind != identity.FindingSuperseded && in.barred.Kind != identity.FindingRolledBack:
 		return state.Refuse(state.CodeIdentity, in.barred.Hint, "%s cannot recover the cluster: %s", in.self, in.barred.Text)
 	case in.leader != "":
 		return state.Refuse(state.CodeAlreadyExists, `see "raftvip status"; remove lost members with "raftvip node remove"`,
@@ -84,10 +84,10 @@ func refuseNamed(named, survivors []string) error {
 
 // surveyRecovery asks all members for their state.
 func (srv *Server) surveyRecovery(ctx context.Context) recoverySurvey {
-	s, self := srv.Node.Known(), srv.Node.Self()
+	s, self := srv.Node.LastKnownState(), srv.Node.Self()
 	own, _ := srv.Node.Epoch()
-	in := recoverySurvey{self: self.Name, voters: make(map[string]bool), members: map[string]bool{self.Name: true}, barred: srv.Node.Barred()}
-	hellos := srv.Node.Hellos(ctx)
+	in := recoverySurvey{self: self.Name, voters: make(map[string]bool), members: map[string]bool{self.Name: true}, barred: srv.Node.FencedOut()}
+	hellos := srv.Node.ProbeReplies(ctx)
 	in.leader = srv.Node.LeaderAddress()
 	for id, h := range hellos {
 		switch {
@@ -109,12 +109,12 @@ func (srv *Server) surveyRecovery(ctx context.Context) recoverySurvey {
 }
 
 func isRolledBack(findings []identity.Finding, id string) bool {
-	return slices.ContainsFunc(findings, func(f identity.Finding) bool { return f.Node == id && f.Kind == identity.FindingBack })
+	return slices.ContainsFunc(findings, func(f identity.Finding) bool { return f.Node == id && f.Kind == identity.FindingRolledBack })
 }
 
 // recoveryPlan says what it would mean to recover the cluster here.
 func (srv *Server) recoveryPlan(ctx context.Context) (api.RecoveryPlan, error) {
-	s, in := srv.Node.Known(), srv.surveyRecovery(ctx)
+	s, in := srv.Node.LastKnownState(), srv.surveyRecovery(ctx)
 	if !s.Founded() {
 		return api.RecoveryPlan{}, state.Refuse(state.CodeNotReady, `see "raftvip status"; to restore a cluster from a backup, run raftvip recover --from-backup FILE`, "this node has no cluster state to recover from")
 	}
@@ -125,7 +125,7 @@ func (srv *Server) recoveryPlan(ctx context.Context) (api.RecoveryPlan, error) {
 	if peer := srv.awayPeer(); peer != nil && in.barred == nil {
 		p.Replaceable = peer.Name
 	}
-	if in.barred != nil && in.barred.Kind == identity.FindingSucceeded {
+	if in.barred != nil && in.barred.Kind == identity.FindingSuperseded {
 		p.Ended = in.barred.Text
 	}
 	reports := make(map[string]cluster.SeenReport)
@@ -167,7 +167,7 @@ func (srv *Server) recoverHere(ctx context.Context, in api.RecoverRequest) (api.
 	if err := refuseNamed(in.Survivors, p.Survivors); err != nil {
 		return api.Recovered{}, err
 	}
-	s := srv.Node.Known()
+	s := srv.Node.LastKnownState()
 	var others, lost []string
 	for _, name := range p.Survivors[1:] {
 		n, _ := s.NodeByName(name)

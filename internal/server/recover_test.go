@@ -30,9 +30,9 @@ func TestWhenRecoveryIsRefused(t *testing.T) {
 		"two of three":                      {recoverySurvey{voters: voters("lb1 lb2 -lb3")}, "lb1 and lb2 answer, and 2 of 3 voters are a majority"},
 		"the only one":                      {recoverySurvey{voters: voters("lb1")}, "majority"},
 		"one that others follow":            {recoverySurvey{voters: voters("lb1 -lb2 -lb3"), leader: "10.0.0.2:7355"}, "leader at 10.0.0.2:7355"},
-		"recovered elsewhere":               {recoverySurvey{voters: voters("-lb1 -lb2 -lb3"), later: "lb3", barred: finding(identity.FindingSucceeded)}, "recovered already: lb3"},
-		"recovered where nobody is left":    {recoverySurvey{voters: voters("-lb1 -lb2 -lb3"), barred: finding(identity.FindingSucceeded)}, ""},
-		"a copy that runs beside the other": {recoverySurvey{voters: voters("-lb1 -lb2 -lb3"), barred: finding(identity.FindingTwo)}, "cannot recover the cluster: why"},
+		"recovered elsewhere":               {recoverySurvey{voters: voters("-lb1 -lb2 -lb3"), later: "lb3", barred: finding(identity.FindingSuperseded)}, "recovered already: lb3"},
+		"recovered where nobody is left":    {recoverySurvey{voters: voters("-lb1 -lb2 -lb3"), barred: finding(identity.FindingSuperseded)}, ""},
+		"a copy that runs beside the other": {recoverySurvey{voters: voters("-lb1 -lb2 -lb3"), barred: finding(identity.FindingCloned)}, "cannot recover the cluster: why"},
 	} {
 		err := refuseRecovery(c.in)
 		r, refused := errors.AsType[*state.Refusal](err)

@@ -117,10 +117,10 @@ func leaderDoes[In, Out any](srv *Server, node, control *http.ServeMux, path str
 func asLeader[In, Out any](srv *Server, f func(context.Context, In) (Out, error)) func(context.Context, In) (Out, error) {
 	return func(ctx context.Context, in In) (Out, error) {
 		var none Out
-		if !srv.defaultRaft().Standing().Leading {
+		if !srv.defaultRaft().Status().Leading {
 			return none, state.Refuse(state.CodeNotLeader, "try again", "node %s is not the leader", srv.Node.Self().Name)
 		}
-		current := srv.Node.Group(state.DefaultGroup).Current()
+		current := srv.Node.Group(state.DefaultGroup).UpToDate()
 		out, err := f(ctx, in)
 		// f may refuse based on the local state alone, without a commit that would reveal a stale
 		// leader.
@@ -200,7 +200,7 @@ func (srv *Server) noLeader() *state.Refusal {
 	if phase := srv.Node.Phase(); phase != "" {
 		return state.Refuse(state.CodeNoLeader, `see "raftvip status"`, "this node is not in a cluster yet: %s", phase)
 	}
-	if !srv.Node.Known().Founded() {
+	if !srv.Node.LastKnownState().Founded() {
 		return state.Refuse(state.CodeNoLeader, `see "raftvip status"`, "the cluster has not been bootstrapped yet")
 	}
 	if alone := srv.refuseAlone(); alone != nil {

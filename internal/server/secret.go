@@ -22,7 +22,7 @@ const rotatedWithin = 35 * time.Second
 
 // beginRotation is the leader's part of rotateSecret.
 func (srv *Server) beginRotation(ctx context.Context, in api.RotateRequest) (api.Rotated, error) {
-	if !srv.defaultRaft().Standing().Leading {
+	if !srv.defaultRaft().Status().Leading {
 		return api.Rotated{}, state.Refuse(state.CodeNotLeader, "try again", "node %s is not the leader", srv.Node.Self().Name)
 	}
 	srv.changing.Lock()

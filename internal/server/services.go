@@ -23,7 +23,7 @@ import (
 )
 
 func (srv *Server) servicesOf(t GroupView) []string {
-	return service.Of(t.State().Instances, srv.File.Config(), srv.Node.Known())
+	return service.Of(t.State().Instances, srv.File.Config(), srv.Node.LastKnownState())
 }
 
 // serviceStop says what the stop of a service on this node must wait for.
@@ -47,10 +47,10 @@ func (srv *Server) serviceStop(ctx context.Context, in api.ServiceStopRequest) (
 		if !slices.Contains(srv.servicesOf(t), in.Service) {
 			continue
 		}
-		if service.OutwaitsRestart(t.State().Instances, srv.File.Config(), srv.Node.Known())(in.Service) {
+		if service.OutwaitsRestart(t.State().Instances, srv.File.Config(), srv.Node.LastKnownState())(in.Service) {
 			srv.Services.Explain(ctx, in.Service) // a restart moves nothing
 		}
-		if view := t.Owner.View(); !view.Owning && !t.Group.Standing().Leading {
+		if view := t.Owner.View(); !view.Owning && !t.Group.Status().Leading {
 			serves := !srv.Services.States([]string{in.Service}, nil)[0].Failed()
 			out.Delivering = out.Delivering || serves && srv.awaitsProvider(t, confirmedOrFailed)
 		} else if !view.Postponed {
@@ -148,7 +148,7 @@ func (srv *Server) serviceCaveats(ctx context.Context) (out []doctor.Problem) {
 		}
 	}
 	for _, s := range file.Scripts {
-		ip, named := s.NamedAddress(func(ip netip.Addr) bool { return placement.IsVirtual(ip, file, srv.Node.Known()) })
+		ip, named := s.NamedAddress(func(ip netip.Addr) bool { return placement.IsVirtual(ip, file, srv.Node.LastKnownState()) })
 		if named && file.Tracks(s) {
 			seen := fmt.Sprintf("vrrp_script %s names the virtual address %s; %s", s.Name, ip, config.SelfCheckRisk)
 			out = append(out, doctor.Problem{Seen: seen, Do: config.SelfCheckFix})

@@ -24,7 +24,7 @@ func (srv *Server) settingsRoutes(node, control *http.ServeMux) {
 
 // settingsHere describes the cluster's configuration as it applies to this node. It needs no leader.
 func (srv *Server) settingsHere(context.Context, struct{}) (api.Settings, error) {
-	v := srv.settingsView(srv.Node.Known())
+	v := srv.settingsView(srv.Node.LastKnownState())
 	if !v.State.Founded() {
 		return api.Settings{}, srv.noLeader()
 	}

@@ -69,15 +69,15 @@ func (srv *Server) tryHere(ctx context.Context, c state.SetCommand) (t trial, _ 
 	}
 	file := srv.File.Config()
 	t.Conflicts, t.KeepsTimeout = settings.Conflicts(c, file, srv.Node.Self().Name), settings.KeepsTimeout(c, file)
-	t.Conflicts = append(t.Conflicts, settings.CheckWarnings(c, srv.Node.Known().Settings, file, srv.Node.Self().Name)...)
+	t.Conflicts = append(t.Conflicts, settings.CheckWarnings(c, srv.Node.LastKnownState().Settings, file, srv.Node.Self().Name)...)
 	t.Check, t.Require = service.TryURLs(ctx, srv.Services.Manager, asked)
-	now, next := settings.Node{Cluster: srv.Node.Known().Settings, File: file}, settings.Node{Cluster: asked, File: file}
+	now, next := settings.Node{Cluster: srv.Node.LastKnownState().Settings, File: file}, settings.Node{Cluster: asked, File: file}
 	t.Raised = srv.raisedIn(next)
 	if err := srv.tryPage(now.PageAt(srv.Node.Advertise()), next.PageAt(srv.Node.Advertise())); err != nil {
 		t.Page = err.Error()
 	}
 	t.PageWarnings = next.PageWarnings(srv.Node.Self().Name, srv.Node.Advertise())
-	t.Provider, err = srv.tryCloud(ctx, asked.Cloud, srv.Node.Known().Instances)
+	t.Provider, err = srv.tryCloud(ctx, asked.Cloud, srv.Node.LastKnownState().Instances)
 	if err != nil {
 		t.Cloud, t.CloudFix = err.Error(), api.HintOf(err)
 	}

@@ -40,7 +40,7 @@ func (srv *Server) StatusHere() api.Status {
 	if srv.Node == nil {
 		return srv.StandaloneStatus()
 	}
-	return srv.status(func(t GroupView) ownershipView { return srv.viewNow(t, t.Group.Standing(), notAsked) }, func() map[string]bool { return nil })
+	return srv.status(func(t GroupView) ownershipView { return srv.viewNow(t, t.Group.Status(), notAsked) }, func() map[string]bool { return nil })
 }
 
 // status builds the status. viewOf finds each group's owner, and ask probes the silent members.
@@ -51,8 +51,8 @@ func (srv *Server) status(viewOf func(GroupView) ownershipView, ask func() map[s
 	asked.Go(func() { answers = ask() })
 	views := inParallel(shown, viewOf)
 	base := srv.defaultGroup()
-	s := srv.Node.Known()
-	standing := base.Group.Standing()
+	s := srv.Node.LastKnownState()
+	standing := base.Group.Status()
 	seen := views[0]
 	if shown[0].ID != base.ID {
 		seen = viewOf(base)
@@ -109,10 +109,10 @@ func (srv *Server) probeSilent(ctx context.Context) map[string]bool {
 	ctx, cancel := context.WithTimeout(ctx, askOwnerWithin)
 	defer cancel()
 	reports := srv.Reports.Seen()
-	return srv.Node.Answer(ctx, func(id string) bool { return !alive(reports[id]) })
+	return srv.Node.Probe(ctx, func(id string) bool { return !alive(reports[id]) })
 }
 
-func (srv *Server) clusterStatus(s *state.State, standing group.Standing, seen ownershipView) api.Cluster {
+func (srv *Server) clusterStatus(s *state.State, standing group.Status, seen ownershipView) api.Cluster {
 	c := api.Cluster{
 		ID: srv.Node.Self().ClusterID, Term: standing.Term, Version: s.Version,
 		HeartbeatTimeout: s.Heartbeat.Current.Seconds(), Reachable: seen.reachable, Silent: seen.silent, Epoch: s.Epoch.Number, FeatureLevel: s.FeatureLevel(),
@@ -130,7 +130,7 @@ func (srv *Server) ownerName(t GroupView) string {
 	if t.Owner.View().Owning {
 		return srv.Node.Self().Name
 	}
-	s, standing := t.State(), t.Group.Standing()
+	s, standing := t.State(), t.Group.Status()
 	if owner.OwnedIn(s, t.Name, standing.LeaderID, standing.Term, health.Owns(health.In(t.ID, srv.Reports.Seen()))) {
 		return owner.NameOf(s, standing.LeaderID)
 	}
@@ -139,7 +139,7 @@ func (srv *Server) ownerName(t GroupView) string {
 
 func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[string]health.Seen) api.Group {
 	now := t.Snapshot()
-	view, s, standing := now.Owner, now.State, t.Group.Standing()
+	view, s, standing := now.Owner, now.State, t.Group.Status()
 	g := api.Group{
 		Name: t.Name, Owner: seen.owner, Unknown: seen.owner == "" && !seen.known, Why: seen.why,
 		State: "standby", Term: standing.Term, Nodes: srv.groupNodes(t, now.Checks.Priority, seen.owner, reports),
@@ -255,7 +255,7 @@ func arithmetic(groups []api.Group, node string, inDefault string) string {
 	return ""
 }
 
-func (srv *Server) nodeStatus(s *state.State, standing group.Standing, groups []api.Group, answers map[string]bool) []api.Node {
+func (srv *Server) nodeStatus(s *state.State, standing group.Status, groups []api.Group, answers map[string]bool) []api.Node {
 	reports := srv.Reports.Seen()
 	suffrages := srv.Node.Suffrages()
 	self := srv.Node.Self().NodeID

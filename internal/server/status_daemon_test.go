@@ -98,7 +98,7 @@ func TestAddressConflictIsAnOutageAndThenAWarning(t *testing.T) {
 	testutil.Long(t)
 	withThree(t, func(t *testing.T, w *dt.World, n1, n2, _ *dt.Machine) {
 		other := net.HardwareAddr{2, 0, 0, 0, 9, 9}
-		n1.HearClaim(vip.Claim{Addr: dt.VIP, MAC: other, Link: 1})
+		n1.HearClaim(vip.Conflict{Addr: dt.VIP, MAC: other, Link: 1})
 		st := awaitProblems(t, w, n2, "address-conflict@n1")
 		if p := st.Problems[0]; p.Exit != 7 || p.Address != dt.VIP || p.Interface != dt.Link || !strings.Contains(p.Text, other.String()) {
 			t.Errorf("%#v", p)
@@ -111,7 +111,7 @@ func TestAddressConflictIsAnOutageAndThenAWarning(t *testing.T) {
 			t.Error(st.Health)
 		}
 
-		n2.HearClaim(vip.Claim{Addr: n2.IP, MAC: other, Link: 1})
+		n2.HearClaim(vip.Conflict{Addr: n2.IP, MAC: other, Link: 1})
 		awaitProblems(t, w, n1, "duplicate-node-ip@n2", "past-conflict@n1")
 	})
 }

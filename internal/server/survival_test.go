@@ -57,7 +57,7 @@ func TestFaultsThatPreventAFailoverAreCountedAndReported(t *testing.T) {
 	}{
 		{name: "healthy", able: "abc"},
 		{name: "silent", silent: []string{"b"}, able: "ac"},
-		{name: "rolled back", findings: []identity.Finding{{Node: "c", Kind: identity.FindingBack}}, able: "ab"},
+		{name: "rolled back", findings: []identity.Finding{{Node: "c", Kind: identity.FindingRolledBack}}, able: "ab"},
 		{name: "read-only", reports: []cluster.Report{{NodeID: "c", Disk: store.DiskHealth{Fault: "read-only"}}}, able: "ab"},
 		{name: "slow", reports: []cluster.Report{{NodeID: "c", Disk: store.DiskHealth{Sync: 501 * time.Millisecond}}}, able: "abc", warning: "c has a slow disk: a write takes 500ms"},
 		{name: "cut between followers", reports: []cluster.Report{unheard("b", "c", ""), unheard("c", "b", "")}, able: "ab", warning: "b cannot reach c"},

@@ -67,7 +67,7 @@ func (srv *Server) tokenRevoke(ctx context.Context, in api.TokenRevoke) (api.Don
 
 func (srv *Server) tokens() []api.Token {
 	var out []api.Token
-	for _, t := range srv.Node.Known().Tokens {
+	for _, t := range srv.Node.LastKnownState().Tokens {
 		out = append(out, api.Token{ID: t.ID, Expires: t.Expires, Uses: t.Uses})
 	}
 	slices.SortStableFunc(out, func(a, b api.Token) int { return a.Expires.Compare(b.Expires) })

@@ -64,7 +64,7 @@ func (srv *Server) awaitProgress(ctx context.Context, node string, pending func(
 }
 
 func (srv *Server) leaderName(t GroupView) string {
-	return srv.Node.Known().Nodes[t.Group.Standing().LeaderID].Name
+	return srv.Node.LastKnownState().Nodes[t.Group.Status().LeaderID].Name
 }
 
 // watchResets is called before a node hands over. Its result returns the warning, if there is one, after the move.

@@ -32,7 +32,7 @@ func Of(instances []state.Instance, file *config.Config, cluster *state.State) (
 type File interface{ Config() *config.Config }
 
 // A Cluster has the replicated state, also before a leader has confirmed it.
-type Cluster interface{ Known() *state.State }
+type Cluster interface{ LastKnownState() *state.State }
 
 // wanted returns each service that the file or the cluster names.
 func wanted(file *config.Config, cluster *state.State) []string {

@@ -133,7 +133,7 @@ func (t *Tracker) Ports(group *state.State) (ports []Port) {
 		return nil
 	}
 	file, sockets := t.File.Config(), t.ports.get()
-	services, numbers := Of(group.Instances, file, t.Cluster.Known()), namedFor(group.Instances, file)
+	services, numbers := Of(group.Instances, file, t.Cluster.LastKnownState()), namedFor(group.Instances, file)
 	for _, number := range numbers {
 		ports = append(ports, Port{Number: number})
 	}

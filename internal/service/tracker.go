@@ -118,7 +118,7 @@ func (t *Tracker) Ranking(instances []state.Instance) []api.Service {
 	if t == nil || len(instances) == 0 {
 		return nil
 	}
-	file, cluster := t.File.Config(), t.Cluster.Known()
+	file, cluster := t.File.Config(), t.Cluster.LastKnownState()
 	names := Of(instances, file, cluster)
 	var all []api.Service
 	if len(names) > 0 {
@@ -249,7 +249,7 @@ func (t *Tracker) Run(ctx context.Context) {
 	check, require := onDemand(func() { t.watchURL(ctx, &t.checked) }), onDemand(func() { t.watchURL(ctx, &t.required) })
 	untracked := onDemand(func() { defer t.Sockets.Close(); t.watchUntracked(ctx) })
 	for ctx.Err() == nil {
-		file, cluster := t.File.Config(), t.Cluster.Known()
+		file, cluster := t.File.Config(), t.Cluster.LastKnownState()
 		names := wanted(file, cluster)
 		untracked(t.BoundElsewhere != nil && len(cluster.Nodes) > 1)
 		watch(len(names) > 0)

@@ -108,7 +108,7 @@ func (t *Tracker) watchUntracked(ctx context.Context) {
 
 // look keeps a failure while the unit stays failed, because the other node's server fails too at its next start as a standby.
 func (w *untrackedWatch) look(ctx context.Context, listeners []tcpport.Listener, failed []Bound) (now Untracked) {
-	file, cluster := w.File.Config(), w.Cluster.Known()
+	file, cluster := w.File.Config(), w.Cluster.LastKnownState()
 	expected := unattended(slices.Concat(failed, w.BoundElsewhere()), file, cluster)
 	units, listening := make(map[uint64]string), make(map[string]bool)
 	for _, l := range listeners {

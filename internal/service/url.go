@@ -99,7 +99,7 @@ func (w *urlWatch) stateOf(url string) urlState {
 
 func (t *Tracker) watchURL(ctx context.Context, w *urlWatch) {
 	for pause := time.Duration(0); wait.Sleep(ctx, pause) == nil; {
-		url := w.of(t.Cluster.Known().Settings)
+		url := w.of(t.Cluster.LastKnownState().Settings)
 		s := w.stateOf(url)
 		next := s
 		if s.Name != "" {
@@ -158,7 +158,7 @@ func (t *Tracker) CheckFailsFor() time.Duration {
 	if t == nil {
 		return 0
 	}
-	if s := t.checked.stateOf(t.Cluster.Known().Settings.Check); s.State == api.ServiceDown {
+	if s := t.checked.stateOf(t.Cluster.LastKnownState().Settings.Check); s.State == api.ServiceDown {
 		return time.Since(s.Since)
 	}
 	return 0
@@ -169,7 +169,7 @@ func (t *Tracker) Required() (_ check.Term, has bool) {
 	if t == nil {
 		return check.Term{}, false
 	}
-	s := t.required.stateOf(t.Cluster.Known().Settings.Require)
+	s := t.required.stateOf(t.Cluster.LastKnownState().Settings.Require)
 	term := check.Term{Kind: check.KindURL, Name: s.Name, SelectsOwner: true, Known: !s.Checking, Since: s.Since.Round(0)}
 	switch {
 	case s.State == api.ServiceDown:

@@ -31,14 +31,14 @@ type fakeSpeaker struct {
 
 func (f *fakeSpeaker) say(s string)                  { f.told = append(f.told, s) }
 func (f *fakeSpeaker) Run(ctx context.Context) error { <-ctx.Done(); f.say("ended"); return nil }
-func (f *fakeSpeaker) Entitle(fellow bool) {
+func (f *fakeSpeaker) BecomeOwner(fellow bool) {
 	if !f.st.Entitled {
 		f.say(map[bool]string{false: "entitled", true: "entitled as successor"}[fellow])
 	}
 	f.st.Entitled = true
 }
 
-func (f *fakeSpeaker) Disentitle(handedOver bool) {
+func (f *fakeSpeaker) LeaveOwner(handedOver bool) {
 	if f.st.Entitled {
 		f.say(map[bool]string{false: "resigns", true: "hands over"}[handedOver])
 	}
@@ -49,7 +49,7 @@ func (f *fakeSpeaker) Disentitle(handedOver bool) {
 }
 func (f *fakeSpeaker) ResetPreemptDelay()        { f.delays++ }
 func (f *fakeSpeaker) SetPriority(p uint8)       { f.say("priority"); f.st.Priority = p }
-func (f *fakeSpeaker) SetFellows(a []netip.Addr) { f.say("fellows " + join(a)) }
+func (f *fakeSpeaker) SetMembers(a []netip.Addr) { f.say("fellows " + join(a)) }
 func (f *fakeSpeaker) SetAddresses(a []netip.Addr) error {
 	f.say("addresses " + join(a))
 	return nil

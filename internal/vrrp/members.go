@@ -66,7 +66,7 @@ func (h *Hybrid) updatePeers() {
 		slices.SortFunc(addrs, netip.Addr.Compare)
 		if p.speaker != nil && !slices.Equal(p.clusterPeers, addrs) {
 			p.clusterPeers = addrs
-			p.speaker.SetFellows(addrs)
+			p.speaker.SetMembers(addrs)
 		}
 	}
 }

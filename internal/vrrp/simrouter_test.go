@@ -77,9 +77,9 @@ func (r *simRouter) Status() vrrpnet.Status {
 	return st
 }
 
-func (r *simRouter) Entitle(fellow bool) { r.apply(r.Machine.Entitle(r.host.now, fellow)) }
-func (r *simRouter) Disentitle(handedOver bool) {
-	r.apply(r.Machine.Disentitle(r.host.now, handedOver))
+func (r *simRouter) BecomeOwner(fellow bool) { r.apply(r.Machine.BecomeOwner(r.host.now, fellow)) }
+func (r *simRouter) LeaveOwner(handedOver bool) {
+	r.apply(r.Machine.LeaveOwner(r.host.now, handedOver))
 }
 func (r *simRouter) SetPriority(p uint8)            { r.apply(r.Machine.SetPriority(r.host.now, p)) }
 func (*simRouter) Run(context.Context) error        { return nil }

@@ -91,11 +91,11 @@ func (s speakerSettings) sameRouter(o speakerSettings) bool {
 // A speaker is a virtual router on the wire: a vrrpnet.Router.
 type speaker interface {
 	Run(context.Context) error
-	Entitle(fellow bool)
-	Disentitle(handedOver bool)
+	BecomeOwner(fellow bool)
+	LeaveOwner(handedOver bool)
 	ResetPreemptDelay()
 	SetPriority(uint8)
-	SetFellows([]netip.Addr)
+	SetMembers([]netip.Addr)
 	SetAddresses([]netip.Addr) error
 	Reconfigure(vrrpnet.Config) error
 	Status() vrrpnet.Status

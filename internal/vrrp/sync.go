@@ -70,9 +70,9 @@ func (g plainGroup) decide() {
 	for _, vr := range g.members {
 		switch {
 		case willing:
-			vr.speaker.Entitle(false)
+			vr.speaker.BecomeOwner(false)
 		case vr.speaker != nil:
-			vr.speaker.Disentitle(false)
+			vr.speaker.LeaveOwner(false)
 		}
 	}
 }

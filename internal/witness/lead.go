@@ -49,7 +49,7 @@ func lookAtAll(ctx context.Context, leads []*lead) time.Duration {
 	next := slices.Repeat([]time.Duration{time.Second}, len(leads)+1)
 	var looks sync.WaitGroup
 	for i, l := range leads {
-		if standing := l.group.Standing(); standing.Leading {
+		if standing := l.group.Status(); standing.Leading {
 			looks.Go(func() { next[i] = l.look(ctx, standing) })
 		} else {
 			l.say("another node leads")
@@ -60,7 +60,7 @@ func lookAtAll(ctx context.Context, leads []*lead) time.Duration {
 }
 
 // look hands over a group that this node leads, and returns when to look again.
-func (l *lead) look(ctx context.Context, standing group.Standing) time.Duration {
+func (l *lead) look(ctx context.Context, standing group.Status) time.Duration {
 	now := boottime.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,7 +109,7 @@ func (l *lead) candidates() []policy.Node {
 	suffrages := l.node.SuffragesIn(l.id)
 	votes := func(id string) bool { return suffrages[id] == cluster.SuffrageVoter }
 	connected := func(id string) bool {
-		ago, ok := l.group.Contact(id)
+		ago, ok := l.group.LastAck(id)
 		return ok && policy.InContact(ago, s.Heartbeat.Current)
 	}
 	return health.Candidates(s, l.id, l.node.Self().NodeID, health.In(l.id, l.reports()), votes, connected, false)
@@ -129,7 +129,7 @@ func (l *lead) Stay() {}
 func (l *lead) Move(ctx context.Context, r *owner.Request) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.group.Standing().Leading {
+	if !l.group.Status().Leading {
 		return state.Refuse(state.CodeNotLeader, "try again", "this node is no longer the leader")
 	}
 	why := ""
@@ -167,7 +167,7 @@ func (l *lead) Move(ctx context.Context, r *owner.Request) error {
 // stop hands over to whoever can lead, so that the others need not wait for the end of a
 // promise.
 func (l *lead) stop() {
-	if !l.group.Standing().Leading {
+	if !l.group.Status().Leading {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), stopWithin)

@@ -54,7 +54,7 @@ func attack(ctx context.Context, t *testing.T, address string, secret pki.Secret
 			c := beat.NewConn(conn)
 			c.Send([]byte("127.0.0.1:1"))
 			for seq := uint64(1); ; seq++ {
-				if c.Send(beat.AppendBeat(nil, beat.Beat{Seq: seq, Groups: []beat.Led{{Group: state.DefaultGroup, Term: 1}}})) != nil {
+				if c.Send(beat.AppendBatch(nil, beat.Batch{Seq: seq, Groups: []beat.GroupTerm{{Group: state.DefaultGroup, Term: 1}}})) != nil {
 					return
 				}
 			}
@@ -116,7 +116,7 @@ func TestHostileClusterCannotCostAnotherItsLease(t *testing.T) {
 		}
 	}
 	group := leader.Group(state.DefaultGroup)
-	before := group.Standing()
+	before := group.Status()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var count byteCount
@@ -125,7 +125,7 @@ func TestHostileClusterCannotCostAnotherItsLease(t *testing.T) {
 	const enough = 32 << 10
 	most := int64(0)
 	for began := time.Now(); ctx.Err() == nil && (time.Since(began) < 12*time.Second || count.Load() < enough); {
-		if now := group.Standing(); !now.Leading || now.Term != before.Term || now.LeaseUntil < before.LeaseUntil {
+		if now := group.Status(); !now.Leading || now.Term != before.Term || now.LeaseUntil < before.LeaseUntil {
 			t.Errorf("the lease is lost: %+v, before %+v", now, before)
 			break
 		} else {

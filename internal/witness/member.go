@@ -211,7 +211,7 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	if err != nil {
 		panic("witness: cannot encode the health report: " + err.Error()) // plain data
 	}
-	r.Node.SetHint(told)
+	r.Node.SetHealth(told)
 	return data, r, nil
 }
 
@@ -248,7 +248,7 @@ func (r *running) Seen() map[string]health.Seen {
 	reports := r.Node.Reports()
 	out := make([]health.Report, len(reports))
 	for i, rep := range reports {
-		out[i] = health.Report{NodeID: rep.NodeID, Raw: rep.Hint, Age: rep.Age, Offset: rep.ClockOffset, Applied: rep.Applied}
+		out[i] = health.Report{NodeID: rep.NodeID, Raw: rep.Health, Age: rep.Age, Offset: rep.ClockOffset, Applied: rep.Applied}
 	}
 	return r.reports.Read(out)
 }
@@ -340,7 +340,7 @@ func (m *member) status() api.WitnessCluster {
 		}
 		return out
 	}
-	s, standing := r.Node.State(), r.Node.Group(state.DefaultGroup).Standing()
+	s, standing := r.Node.State(), r.Node.Group(state.DefaultGroup).Status()
 	out.Address, out.Groups = r.Node.Advertise(), len(r.Node.Groups())
 	out.Members = server.NodeNames(s)
 	for nodeID, suffrage := range r.Node.Suffrages() {
@@ -368,7 +368,7 @@ func (m *member) status() api.WitnessCluster {
 	if fault := r.Node.LogFault(); fault != "" {
 		out.Faults = append(out.Faults, fault)
 	}
-	if barred := r.Node.Barred(); barred != nil {
+	if barred := r.Node.FencedOut(); barred != nil {
 		out.State = api.WitnessFault
 	}
 	return out

@@ -94,7 +94,7 @@ func newPair(t testing.TB, sim *daemontest.Network, n int, heartbeat time.Durati
 		t.Fatal(err)
 	}
 	p.token = pki.NewToken(authority)
-	seed := &store.Seed{Tokens: []state.TokenRecord{{ID: p.token.ID, Hash: p.token.Hash(), Expires: time.Now().Add(time.Hour), Uses: 10}}}
+	seed := &store.InitialState{Tokens: []state.TokenRecord{{ID: p.token.ID, Hash: p.token.Hash(), Expires: time.Now().Add(time.Hour), Uses: 10}}}
 	for i, g := range groups {
 		seed.Instances = append(seed.Instances, state.Instance{Name: g, Group: g, Addresses: []state.Address{
 			{Prefix: netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/24", i+1))},
@@ -128,7 +128,7 @@ func newPair(t testing.TB, sim *daemontest.Network, n int, heartbeat time.Durati
 	return p
 }
 
-func create(t testing.TB, dir string, id store.Identity, secret pki.Secret, cache store.Cache, seed *store.Seed) {
+func create(t testing.TB, dir string, id store.Identity, secret pki.Secret, cache store.Cache, seed *store.InitialState) {
 	t.Helper()
 	data, err := store.OpenDataDir(dir)
 	if err != nil {
@@ -180,7 +180,7 @@ func (p *pair) start(i int, heartbeat time.Duration) {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	n.SetHint(hint)
+	n.SetHealth(hint)
 	var ctx context.Context
 	ctx, n.cancel = context.WithCancel(context.Background())
 	n.done = make(chan error, 1)
@@ -210,7 +210,7 @@ func (p *pair) leader(group string) *pairNode {
 		if n.cancel == nil || n.Group(group) == nil {
 			continue
 		}
-		if s := n.Group(group).Standing(); s.Leading && s.LeaseUntil > 0 {
+		if s := n.Group(group).Status(); s.Leading && s.LeaseUntil > 0 {
 			return n
 		}
 	}

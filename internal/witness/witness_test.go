@@ -223,8 +223,8 @@ func TestWitnessHandsOverToTheNextNode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		best.SetHint(said)
-		next.SetHint(said)
+		best.SetHealth(said)
+		next.SetHealth(said)
 		handOver := func(group, name string) (term uint64) {
 			eventually(t, "a hand-over of "+group+" to "+name, func() bool {
 				from := p.leader(group)
@@ -232,7 +232,7 @@ func TestWitnessHandsOverToTheNextNode(t *testing.T) {
 					return false
 				}
 				g := from.Group(group)
-				term = g.Standing().Term
+				term = g.Status().Term
 				to, _ := from.State().NodeByName(name)
 				return from.Self().Name == name || g.Transfer(t.Context(), to.ID, "a test", false) == nil
 			})
@@ -249,7 +249,7 @@ func TestWitnessHandsOverToTheNextNode(t *testing.T) {
 			}
 			for g, term := range terms {
 				eventually(t, "the next node leads "+g+" again", func() bool {
-					s := next.Group(g).Standing()
+					s := next.Group(g).Status()
 					return s.Leading && s.Term > term
 				})
 			}

@@ -57,7 +57,7 @@ func indexOf(t testing.TB, ns *netNS, name string) (index int) {
 func TestLinkThatAppearsLaterIsGuarded(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		ns := newNS(t)
-		opts.Recheck = time.Hour // Only events can find it.
+		opts.recheck = time.Hour // Only events can find it.
 		g := open(t, ns, opts)
 		start(t, g)
 		eventually(t, "first check", func() bool { return g.Status().Checked > 0 })
@@ -163,7 +163,7 @@ func TestCloseLeavesNothing(t *testing.T) {
 func TestNoLocalLeavesLoopbackUnguarded(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		ns := newNS(t)
-		opts.NoLocal = true
+		opts.noLocal = true
 		g := open(t, ns, opts)
 		for range 2 {
 			if err := g.Check(); err != nil {
@@ -284,7 +284,7 @@ func TestRemovedGuardIsReattached(t *testing.T) {
 	}
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
-		opts.Recheck = 100 * time.Millisecond
+		opts.recheck = 100 * time.Millisecond
 		g := open(t, w.node, opts)
 		start(t, g)
 		if err := g.Arm(1, vips); err != nil {

@@ -68,7 +68,7 @@ func (g *Guard) setCarried(until time.Duration) {
 }
 
 // Carries reports whether the dead process has called Guard.Carry with Options.Carried, and that time still runs.
-func (r *Remains) Carries() bool {
+func (r *Leftovers) Carries() bool {
 	return survey(r.nl, r.ns, r.opts.PinDir, r.opts.Instance, r.opts.Now).carries(r.opts)
 }
 

@@ -18,9 +18,9 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// Remains is the kernel state that dead processes of an instance left in this network namespace. It
+// Leftovers is the kernel state that dead processes of an instance left in this network namespace. It
 // holds the instance lock, so no guard of the instance can be opened until Close.
-type Remains struct {
+type Leftovers struct {
 	opts   Options
 	one    string // the instance to remove; "" for all
 	ns     *netNS
@@ -28,13 +28,13 @@ type Remains struct {
 	lockFD int
 }
 
-// Seize locks an instance's leftover state without changing it.
+// OpenLeftovers locks an instance's leftover state without changing it.
 //
 // Options.Instance limits Remove to one instance; "" means all. Options.PinDir adds a location to
-// search for pins. Options.Leftovers has the same meaning as for Open. Seize returns ErrInUse if a
+// search for pins. Options.Leftovers has the same meaning as for Open. OpenLeftovers returns ErrInUse if a
 // process of the instance exists, even a stopped one.
-func Seize(opts Options) (_ *Remains, err error) {
-	r := &Remains{one: opts.Instance, lockFD: -1}
+func OpenLeftovers(opts Options) (_ *Leftovers, err error) {
+	r := &Leftovers{one: opts.Instance, lockFD: -1}
 	if err := opts.complete(); err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func Seize(opts Options) (_ *Remains, err error) {
 }
 
 // Close releases the instance lock.
-func (r *Remains) Close() {
+func (r *Leftovers) Close() {
 	if r.nl != nil {
 		r.nl.Close()
 	}
@@ -80,7 +80,7 @@ const expiryPoll = 20 * time.Millisecond
 // waits that long if it finds a guard whose deadlines it cannot read. If the addresses are guarded
 // only by their lifetime, it waits until they are gone. It returns early, with an error, only if
 // ctx ends.
-func (r *Remains) Await(ctx context.Context, longest time.Duration) error {
+func (r *Leftovers) Await(ctx context.Context, longest time.Duration) error {
 	end := r.opts.Now() + longest
 	e := survey(r.nl, r.ns, r.opts.PinDir, r.opts.Instance, r.opts.Now)
 	if e.guarded {
@@ -102,7 +102,7 @@ func (r *Remains) Await(ctx context.Context, longest time.Duration) error {
 }
 
 // expiring reports whether a leftover address has the short lifetime of the Lifetime guard.
-func (r *Remains) expiring() bool {
+func (r *Leftovers) expiring() bool {
 	list, err := listAddresses(r.nl, nil)
 	return err == nil && slices.ContainsFunc(list, func(a netlink.Addr) bool {
 		ip, ok := onLink(a.IP, a.LinkIndex)
@@ -113,7 +113,7 @@ func (r *Remains) expiring() bool {
 }
 
 // Remove is like Cleanup, for the seized state.
-func (r *Remains) Remove() error {
+func (r *Leftovers) Remove() error {
 	return cleanup(r.opts, r.one, r.ns, r.nl, map[string]bool{r.opts.Instance: true})
 }
 

@@ -131,7 +131,7 @@ func TestLifetimeGuardKeepsTheDeadProcessesGuard(t *testing.T) {
 		p := newProber(t, w, time.Millisecond)
 		shut := boottime.Now()
 		crash(t, g)
-		g = open(t, w.node, Options{Kind: Lifetime, PinDir: opts.PinDir, Recheck: 10 * time.Millisecond})
+		g = open(t, w.node, Options{Kind: Lifetime, PinDir: opts.PinDir, recheck: 10 * time.Millisecond})
 		start(t, g)
 		p.checkSilent(t, shut)
 		delVIPs(t, w.node)

@@ -35,9 +35,9 @@ type Options struct {
 	// Interfaces limits the guard to interfaces whose name matches one of these patterns
 	// (see path.Match). The default is all except bridge ports.
 	Interfaces []string
-	// NoLocal leaves the loopback interface unguarded, so that this host can still reach an address
+	// noLocal leaves the loopback interface unguarded, so that this host can still reach an address
 	// whose lease has expired.
-	NoLocal bool
+	noLocal bool
 	// Leftovers are addresses that an earlier process may have left on interfaces, in addition to
 	// those that its guard armed. Those that are present are silent from the start until they are
 	// removed. A link-local address without a zone matches on every interface.
@@ -49,8 +49,8 @@ type Options struct {
 	// links then stay attached and pass every packet. The next Open uses them, and a Cleanup without this
 	// option removes them.
 	KeepIdleLinks bool
-	// Recheck is the interval between checks of all attachments. The default is 3 s.
-	Recheck time.Duration
+	// recheck is the interval between checks of all attachments. The default is 3 s.
+	recheck time.Duration
 	// Logger receives state changes. Nil discards them.
 	Logger *slog.Logger
 	// Now reads CLOCK_BOOTTIME. The default is the system's clock.
@@ -78,8 +78,8 @@ func (o *Options) complete() error {
 			return fmt.Errorf("guard interface pattern %q: %w", p, err)
 		}
 	}
-	if o.Recheck <= 0 {
-		o.Recheck = 3 * time.Second
+	if o.recheck <= 0 {
+		o.recheck = 3 * time.Second
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Now == nil {

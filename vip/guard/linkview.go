@@ -137,7 +137,7 @@ func (g *Guard) watchLinks(ctx context.Context) {
 		}
 		g.log.Warn("guard cannot follow link events; new interfaces are found by the periodic check", "err", err)
 		g.events.noteLoss()
-		if wait.Sleep(ctx, g.opts.Recheck) != nil {
+		if wait.Sleep(ctx, g.opts.recheck) != nil {
 			return
 		}
 	}

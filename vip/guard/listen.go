@@ -26,7 +26,7 @@ const retransmitLimit = 2 * time.Second
 // and [::] every IPv4 and IPv6 address.
 //
 // Close the connections before the listener, because NFT silences them only while the listener is
-// open. Guard.Close and Hush also close the listener.
+// open. Guard.Close and CloseListeners also close the listener.
 //
 // With Off, the socket is opened but never silenced. With Lifetime, Listen fails with
 // ErrNotSilenced. Other errors, such as syscall.EADDRINUSE, come from the kernel.
@@ -124,8 +124,8 @@ func (g *Guard) listen(at netip.AddrPort, attach func(fd int) error) (l net.List
 	return l, err
 }
 
-// Hush closes a group's listeners. Call it before the group's number is reused.
-func (g *Guard) Hush(group uint32) {
+// CloseListeners closes a group's listeners. Call it before the group's number is reused.
+func (g *Guard) CloseListeners(group uint32) {
 	g.closeListeners(func(l *listener) bool { return l.group == group })
 }
 

@@ -188,7 +188,7 @@ func TestListenerGuardEndsWithItsSocket(t *testing.T) {
 		if _, err := dial(t, w.probe, "10.0.0.1", 100*time.Millisecond); !os.IsTimeout(err) {
 			t.Errorf("after 0: %v", err)
 		}
-		g.Hush(2)
+		g.CloseListeners(2)
 		if err := l.Close(); err != nil {
 			t.Error(err)
 		}
@@ -196,7 +196,7 @@ func TestListenerGuardEndsWithItsSocket(t *testing.T) {
 			t.Fatalf("the port was not given up: %v", err)
 		}
 		eventually(t, "another group answers", func() bool { _, err := dial(t, w.probe, "10.0.0.1", time.Second); return err == nil })
-		g.Hush(2)
+		g.CloseListeners(2)
 		if _, err := dial(t, w.probe, "10.0.0.1", time.Second); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("after the end of the group: %v", err)
 		}

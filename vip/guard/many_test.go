@@ -16,7 +16,7 @@ import (
 
 // followEvents runs a guard that only events can tell of a new link.
 func followEvents(t *testing.T, ns *netNS, opts Options) *Guard {
-	opts.Recheck = time.Hour
+	opts.recheck = time.Hour
 	g := open(t, ns, opts)
 	start(t, g)
 	for _, name := range []string{"first", "second"} { // the list after the subscription may find the first

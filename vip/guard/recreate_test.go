@@ -158,7 +158,7 @@ func TestFrozenWhileAnInterfaceIsRecreatedStaysSilent(t *testing.T) {
 func TestBridgePortWithAnAddressStaysGuarded(t *testing.T) {
 	forKinds(t, func(t *testing.T, opts Options) {
 		w := newWire(t)
-		opts.Recheck = time.Hour
+		opts.recheck = time.Hour
 		g := open(t, w.node, opts)
 		if err := g.Arm(1, vips); err != nil {
 			t.Fatal(err)

@@ -142,12 +142,12 @@ func TestAwaitReturnsWhenTheDeadProcessesLeaseEnds(t *testing.T) {
 		crash(t, g)
 		var left, capped time.Duration
 		in(t, w.node, func() error {
-			r, err := Seize(Options{PinDir: opts.PinDir})
+			r, err := OpenLeftovers(Options{PinDir: opts.PinDir})
 			if err != nil {
 				return err
 			}
 			defer r.Close()
-			if _, err := Seize(Options{}); !errors.Is(err, ErrInUse) {
+			if _, err := OpenLeftovers(Options{}); !errors.Is(err, ErrInUse) {
 				t.Errorf("seized twice: %v", err)
 			}
 			if _, err := Open(Options{Kind: Off}); !errors.Is(err, ErrInUse) {
@@ -192,7 +192,7 @@ func TestAwaitWaitsForAddressLifetimes(t *testing.T) {
 	run(t, w.node, "ip", "address", "add", vip4.String()+"/32", "dev", "eth0", "valid_lft", "1", "preferred_lft", "1")
 	run(t, w.node, "ip", "address", "add", "10.0.9.9/32", "dev", "eth0", "valid_lft", "300", "preferred_lft", "300")
 	in(t, w.node, func() error {
-		r, err := Seize(Options{Leftovers: vips[:1]})
+		r, err := OpenLeftovers(Options{Leftovers: vips[:1]})
 		if err != nil {
 			return err
 		}

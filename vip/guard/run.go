@@ -14,7 +14,7 @@ import (
 )
 
 // Run attaches the guard to new interfaces, and checks and repairs all attachments at the interval
-// Options.Recheck. It returns nil when ctx ends. The guard stays in force until Close.
+// Options.recheck. It returns nil when ctx ends. The guard stays in force until Close.
 func (g *Guard) Run(ctx context.Context) error {
 	eg, ctx := errgroup.WithContext(ctx)
 	eg.Go(func() error { return g.backend.run(ctx) })
@@ -27,7 +27,7 @@ func (g *Guard) Run(ctx context.Context) error {
 
 // follow checks all devices at once and periodically, and a single one after its link event.
 func (g *Guard) follow(ctx context.Context) error {
-	ticks := wait.NewTicker(g.opts.Recheck)
+	ticks := wait.NewTicker(g.opts.recheck)
 	defer ticks.Stop()
 	last, next := "", scope{verify: true}
 	for {
@@ -92,7 +92,7 @@ func (g *Guard) reconcileHere(s scope) error {
 	}
 	learnErr := g.learnMACs(g.view.ownMACs()) // before a fence sees a device's frames
 	var errs []error
-	devices, err := g.withInherited(links, selectDevices(links, g.opts.Interfaces, !g.opts.NoLocal))
+	devices, err := g.withInherited(links, selectDevices(links, g.opts.Interfaces, !g.opts.noLocal))
 	if err != nil {
 		return err
 	}

@@ -170,7 +170,7 @@ func (g *Guard) probe() error {
 	if _, err := g.ensure(dev); err != nil {
 		return err
 	}
-	if g.opts.NoLocal {
+	if g.opts.noLocal {
 		return g.backend.detach(dev.index, false)
 	}
 	return nil

@@ -18,7 +18,7 @@ type Exchanger interface {
 func (i Item) isRouteOrRule() bool { return i.Route != nil || i.Rule != nil }
 
 // inherit makes a predecessor's routes and rules the Keeper's own, so that it removes them when they are not wanted.
-func (k *Keeper) inherit() {
+func (k *Reconciler) inherit() {
 	kernel, exchanges := k.Kernel.(Exchanger)
 	if !exchanges || k.Inherited == nil {
 		return
@@ -33,7 +33,7 @@ func (k *Keeper) inherit() {
 }
 
 // Bequeath leaves the routes and rules to keepalived. The Keeper changes nothing afterwards. Run must be running.
-func (k *Keeper) Bequeath(ctx context.Context) error {
+func (k *Reconciler) Bequeath(ctx context.Context) error {
 	result := make(chan error, 1)
 	select {
 	case k.bequests <- result:
@@ -44,7 +44,7 @@ func (k *Keeper) Bequeath(ctx context.Context) error {
 }
 
 // bequeath answers Bequeath, and its repetitions until ctx ends.
-func (k *Keeper) bequeath(ctx context.Context, result chan<- error) {
+func (k *Reconciler) bequeath(ctx context.Context, result chan<- error) {
 	k.reconcile(slices.DeleteFunc(slices.Clone(k.put), func(i Item) bool { return i.Transient }))
 	var errs []error
 	if kernel, exchanges := k.Kernel.(Exchanger); exchanges {

@@ -48,8 +48,8 @@ type Problem struct {
 
 func (p Problem) String() string { return fmt.Sprintf("%s: %s", p.Item, p.Err) }
 
-// A Keeper is the reconciler for items: it adds the wanted ones and removes the rest of its own.
-type Keeper struct {
+// A Reconciler is the reconciler for items: it adds the wanted ones and removes the rest of its own.
+type Reconciler struct {
 	Config
 	woken    chan struct{} // cap 1
 	bequests chan chan<- error
@@ -66,15 +66,15 @@ type Keeper struct {
 	added    []Item             // a copy of put
 }
 
-// NewKeeper returns a Keeper with no items. It starts nothing; call Run.
-func NewKeeper(c Config) *Keeper {
+// NewReconciler returns a Keeper with no items. It starts nothing; call Run.
+func NewReconciler(c Config) *Reconciler {
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	return &Keeper{Config: c, woken: make(chan struct{}, 1), bequests: make(chan chan<- error), problems: map[string]Problem{}, restored: map[string]time.Time{}}
+	return &Reconciler{Config: c, woken: make(chan struct{}, 1), bequests: make(chan chan<- error), problems: map[string]Problem{}, restored: map[string]time.Time{}}
 }
 
 // Look tells the Keeper that the wanted items may have changed. It never blocks, and does nothing
 // on a nil Keeper.
-func (k *Keeper) Look() {
+func (k *Reconciler) Look() {
 	if k == nil {
 		return
 	}
@@ -82,7 +82,7 @@ func (k *Keeper) Look() {
 }
 
 // Run reconciles until ctx ends, and then removes all items that it added.
-func (k *Keeper) Run(ctx context.Context) error {
+func (k *Reconciler) Run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -108,7 +108,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 // end removes all items, with retries.
-func (k *Keeper) end() error {
+func (k *Reconciler) end() error {
 	for range 3 {
 		if k.reconcile(nil); len(k.put) == 0 {
 			return nil
@@ -119,7 +119,7 @@ func (k *Keeper) end() error {
 }
 
 // reconcile removes the unwanted items in reverse order, and adds the missing ones.
-func (k *Keeper) reconcile(wanted []Item) {
+func (k *Reconciler) reconcile(wanted []Item) {
 	want := make(map[string]bool, len(wanted))
 	for _, i := range wanted {
 		want[i.String()] = i.Barred == nil
@@ -174,7 +174,7 @@ func (k *Keeper) reconcile(wanted []Item) {
 
 // Tried reports whether the Keeper has processed a wanted item: it is in the kernel, or is one of
 // the Problems.
-func (k *Keeper) Tried(i Item) bool {
+func (k *Reconciler) Tried(i Item) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	_, tried := k.tried[i.String()]
@@ -182,7 +182,7 @@ func (k *Keeper) Tried(i Item) bool {
 }
 
 // add reports whether the Keeper now owns the item in the kernel. had means that it did before.
-func (k *Keeper) add(i Item, had bool) bool {
+func (k *Reconciler) add(i Item, had bool) bool {
 	err := k.Kernel.Add(i)
 	switch {
 	case err == nil && had:
@@ -205,7 +205,7 @@ func (k *Keeper) add(i Item, had bool) bool {
 }
 
 // remove reports whether the item is gone.
-func (k *Keeper) remove(i Item) bool {
+func (k *Reconciler) remove(i Item) bool {
 	err := k.Kernel.Remove(i)
 	if err == nil {
 		k.tell("removed", i)
@@ -217,7 +217,7 @@ func (k *Keeper) remove(i Item) bool {
 	return err == nil
 }
 
-func (k *Keeper) tell(what string, i Item) {
+func (k *Reconciler) tell(what string, i Item) {
 	about := []any{"item", i.String()}
 	if i.Owner != "" {
 		about = append(about, "instance", i.Owner)
@@ -226,7 +226,7 @@ func (k *Keeper) tell(what string, i Item) {
 }
 
 // note records the error of an item, or nil, and logs changes.
-func (k *Keeper) note(i Item, err error) {
+func (k *Reconciler) note(i Item, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	name := i.String()
@@ -243,7 +243,7 @@ func (k *Keeper) note(i Item, err error) {
 }
 
 // forget forgets the problems of items that are not kept.
-func (k *Keeper) forget(kept func(name string) bool) {
+func (k *Reconciler) forget(kept func(name string) bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	maps.DeleteFunc(k.problems, func(name string, _ Problem) bool {
@@ -253,7 +253,7 @@ func (k *Keeper) forget(kept func(name string) bool) {
 }
 
 // Problems returns the current problems, ordered by item.
-func (k *Keeper) Problems() []Problem {
+func (k *Reconciler) Problems() []Problem {
 	if k == nil {
 		return nil
 	}

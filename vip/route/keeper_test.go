@@ -68,7 +68,7 @@ func TestKeeperAddsRestoresAndRemovesRoutes(t *testing.T) {
 	var log strings.Builder
 	var told []string
 	looked := 0
-	k := NewKeeper(Config{Kernel: kernel, Log: slog.New(slog.NewTextHandler(&log, nil)), Looked: func() { looked++ }, Told: func(all []Problem) {
+	k := NewReconciler(Config{Kernel: kernel, Log: slog.New(slog.NewTextHandler(&log, nil)), Looked: func() { looked++ }, Told: func(all []Problem) {
 		told = append(told, fmt.Sprint(all))
 	}})
 	want := func(items ...Item) { k.reconcile(items) }
@@ -140,7 +140,7 @@ func TestRunReconcilesOnRequestAndEverySecond(t *testing.T) {
 		var looks atomic.Int32
 		var more atomic.Bool
 		kernel := &fake{}
-		k := NewKeeper(Config{Kernel: kernel, Log: slog.New(slog.DiscardHandler), Looked: func() {}, Wanted: func() ([]Item, bool) {
+		k := NewReconciler(Config{Kernel: kernel, Log: slog.New(slog.DiscardHandler), Looked: func() {}, Wanted: func() ([]Item, bool) {
 			looks.Add(1)
 			if more.Load() {
 				return []Item{routeItem("a")}, true
@@ -172,7 +172,7 @@ func TestForeignRoutesAndRulesAreKept(t *testing.T) {
 	address := Item{Address: &vip.Address{Link: "eth0"}}
 	adding := Item{Route: &iproute.Route{Text: "a add", Order: iproute.Add}}
 	kernel := &fake{fail: map[string]error{address.String(): ErrExists, adding.String(): ErrExists}}
-	k := NewKeeper(Config{Kernel: kernel, Log: slog.New(slog.DiscardHandler), Told: func([]Problem) {}, Looked: func() {}})
+	k := NewReconciler(Config{Kernel: kernel, Log: slog.New(slog.DiscardHandler), Told: func([]Problem) {}, Looked: func() {}})
 	k.reconcile([]Item{address, adding})
 	if got := k.Problems(); len(k.put) != 0 || len(got) != 1 || !strings.Contains(got[0].String(), "another route") {
 		t.Errorf("put %v, problems %v", k.put, got)
@@ -181,7 +181,7 @@ func TestForeignRoutesAndRulesAreKept(t *testing.T) {
 
 func TestKeeperWithoutALoggerRestoresARoute(t *testing.T) {
 	kernel := &fake{}
-	k := NewKeeper(Config{Kernel: kernel, Looked: func() {}, Told: func([]Problem) {}})
+	k := NewReconciler(Config{Kernel: kernel, Looked: func() {}, Told: func([]Problem) {}})
 	for range 2 {
 		kernel.has = nil
 		k.reconcile([]Item{routeItem("a")})

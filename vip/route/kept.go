@@ -1,14 +1,14 @@
 package route
 
 // keep counts the items of Config.Kept as added.
-func (k *Keeper) keep() {
+func (k *Reconciler) keep() {
 	if k.Kept != nil {
 		k.put = append(k.put, k.Kept()...)
 	}
 }
 
 // Added names the items that the Keeper has added and not removed, for Config.Kept of the next process.
-func (k *Keeper) Added() (names []string) {
+func (k *Reconciler) Added() (names []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, i := range k.added {

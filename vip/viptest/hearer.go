@@ -6,39 +6,39 @@ import (
 	"github.com/raftvip/raftvip/vip"
 )
 
-// A Hearer is a fake vip.Hearer whose links have no traffic until Hear is called. The zero value is
+// A TrafficWatcher is a fake vip.TrafficWatcher whose links have no traffic until Hear is called. The zero value is
 // ready to use.
-type Hearer struct {
+type TrafficWatcher struct {
 	mu    sync.Mutex
 	heard map[int]bool
 	tell  []func(int)
 }
 
-var _ vip.Hearer = (*Hearer)(nil)
+var _ vip.TrafficWatcher = (*TrafficWatcher)(nil)
 
-// Heard implements vip.Hearer.
-func (h *Hearer) Heard(link int) bool {
+// Heard implements vip.TrafficWatcher.
+func (h *TrafficWatcher) Heard(link int) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.heard[link]
 }
 
-// Forget implements vip.Hearer.
-func (h *Hearer) Forget(link int) {
+// Forget implements vip.TrafficWatcher.
+func (h *TrafficWatcher) Forget(link int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.heard, link)
 }
 
-// Tell implements vip.Hearer.
-func (h *Hearer) Tell(f func(int)) {
+// Tell implements vip.TrafficWatcher.
+func (h *TrafficWatcher) Tell(f func(int)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.tell = append(h.tell, f)
 }
 
 // Hear simulates traffic from another machine on a link.
-func (h *Hearer) Hear(link int) {
+func (h *TrafficWatcher) Hear(link int) {
 	h.mu.Lock()
 	if h.heard == nil {
 		h.heard = map[int]bool{}

@@ -1,4 +1,4 @@
-// Package viptest provides fakes for package vip: a Host, a Guard, an Announcer and a Hearer. The
+// Package viptest provides fakes for package vip: a Host, a Guard, an Announcer and a TrafficWatcher. The
 // first three write to one Trace, so that a test can check the order of events. All work under
 // testing/synctest.
 package viptest

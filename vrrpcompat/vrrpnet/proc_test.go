@@ -157,15 +157,15 @@ func (t testRouter) do(o order) report {
 	case "priority":
 		t.r.SetPriority(o.Priority)
 	case "entitle":
-		t.r.Entitle(o.Fellow)
+		t.r.BecomeOwner(o.Fellow)
 	case "disentitle":
-		t.r.Disentitle(o.HandedOver)
+		t.r.LeaveOwner(o.HandedOver)
 	case "shutdown":
 		t.r.Shutdown()
 	case "startup":
 		t.r.Startup()
 	case "fellows":
-		t.r.SetFellows(o.Addrs)
+		t.r.SetMembers(o.Addrs)
 	case "addresses":
 		if err := t.r.SetAddresses(o.Addrs); err != nil {
 			out.Error = err.Error()

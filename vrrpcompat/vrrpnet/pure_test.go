@@ -420,13 +420,13 @@ func TestRouterWithoutSocket(t *testing.T) {
 	r.SetPriority(100)
 	r.Startup()
 	r.Shutdown()
-	r.Disentitle(true)
+	r.LeaveOwner(true)
 	select {
 	case <-changed:
 		t.Error("changed by nothing")
 	default:
 	}
-	r.Entitle(false)
+	r.BecomeOwner(false)
 	<-changed
 	if s := r.Status(); !s.Entitled || s.State != vrrpcompat.Initialize || s.Down == nil {
 		t.Errorf("%+v", s)

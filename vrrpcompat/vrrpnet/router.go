@@ -207,11 +207,11 @@ func (r *Router) Reconfigure(c Config) error {
 	return nil
 }
 
-// SetFellows sets the source addresses of the other cluster members.
-func (r *Router) SetFellows(addrs []netip.Addr) {
+// SetMembers sets the source addresses of the other cluster members.
+func (r *Router) SetMembers(addrs []netip.Addr) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.m.SetFellows(addrs)
+	r.m.SetMembers(addrs)
 }
 
 // SetAddresses changes the virtual addresses that are advertised and expected. After an error,
@@ -241,27 +241,27 @@ func (r *Router) options() Options {
 	return o
 }
 
-// Entitle tells a hybrid router that Raft has made this node the owner. fellow is true if the last
-// master heard is known to be a cluster member. See [vrrpcompat.Machine.Entitle].
-func (r *Router) Entitle(fellow bool) {
+// BecomeOwner tells a hybrid router that Raft has made this node the owner. fellow is true if the last
+// master heard is known to be a cluster member. See [vrrpcompat.Machine.BecomeOwner].
+func (r *Router) BecomeOwner(fellow bool) {
 	r.step(func(now time.Duration) []vrrpcompat.Action {
 		if !r.m.Entitled() {
 			r.notify()
 		}
 		r.receiveAll() // learn the current master first
-		return r.m.Entitle(now, fellow)
+		return r.m.BecomeOwner(now, fellow)
 	})
 }
 
-// Disentitle tells a hybrid router that this node is no longer the owner. handedOver is true if a
+// LeaveOwner tells a hybrid router that this node is no longer the owner. handedOver is true if a
 // cluster member takes over. When it returns, the Sink has been called and any final advertisement
 // has been sent.
-func (r *Router) Disentitle(handedOver bool) {
+func (r *Router) LeaveOwner(handedOver bool) {
 	r.step(func(now time.Duration) []vrrpcompat.Action {
 		if r.m.Entitled() {
 			r.notify()
 		}
-		return r.m.Disentitle(now, handedOver)
+		return r.m.LeaveOwner(now, handedOver)
 	})
 }
 

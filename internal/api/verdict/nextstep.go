@@ -96,7 +96,7 @@ func admittedFix(n api.Node) hint.Hint {
 // FormerMember reports whether the node of a status was removed, or left out of a recovery. Its view of the cluster is out of date.
 func FormerMember(st *api.Status) bool {
 	return st.Removal != "" ||
-		slices.ContainsFunc(st.Findings, func(f identity.Finding) bool { return f.Node == st.Node.ID && f.Kind == identity.FindingSucceeded })
+		slices.ContainsFunc(st.Findings, func(f identity.Finding) bool { return f.Node == st.Node.ID && f.Kind == identity.FindingSuperseded })
 }
 
 // NoHealthyStandby reports whether the owner's successors all have a fault, even if one would get the addresses.

@@ -26,7 +26,7 @@ func identities(j *judge) {
 		if i := slices.IndexFunc(j.Nodes, func(n api.Node) bool { return n.ID == f.Node }); i >= 0 {
 			name = j.Nodes[i].Name
 		}
-		if f.Kind == identity.FindingSucceeded { // the expected result of a recovery
+		if f.Kind == identity.FindingSuperseded { // the expected result of a recovery
 			j.Add(leftOut, name, "%s %s: %s", name, effect, f.Text).Fix = hint.Plain(f.Hint)
 			continue
 		}

@@ -13,7 +13,7 @@ import (
 // It runs last, because it withdraws the advice that needs such a member.
 func rollbacks(j *judge) {
 	isBack := func(id string) bool {
-		return slices.ContainsFunc(j.Findings, func(f identity.Finding) bool { return f.Node == id && f.Kind == identity.FindingBack })
+		return slices.ContainsFunc(j.Findings, func(f identity.Finding) bool { return f.Node == id && f.Kind == identity.FindingRolledBack })
 	}
 	var all, back []string
 	for _, n := range j.Nodes {

@@ -210,7 +210,7 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 		{"tiebreak-not-ready", 0, "degraded: WHAT", pair(false)},
 		{"tiebreak-not-ready", 0, "degraded: WHAT", all(pair(false), leaderless, func(s status) { s.Groups[0].StandIn = true })},
 		{"identity-conflict no-standby", 1, "degraded: IDENTITY PROBLEM: lb2 cannot vote or own addresses: TEXT", func(s status) { s.Findings = []identity.Finding{{Node: "id-lb2", Text: "TEXT"}} }},
-		{"left-out no-standby", 1, "degraded: lb2 cannot vote", func(s status) { s.Findings = []identity.Finding{{Node: "id-lb2", Kind: identity.FindingSucceeded}} }},
+		{"left-out no-standby", 1, "degraded: lb2 cannot vote", func(s status) { s.Findings = []identity.Finding{{Node: "id-lb2", Kind: identity.FindingSuperseded}} }},
 		{"owner-unknown", 6, "unknown", all(unknown, func(s status) { s.Nodes[0].Dropping = true })},
 		{"state-diverged", 1, "degraded: IDENTITY PROBLEM: lb2 has diverged", func(s status) { s.Findings = []identity.Finding{{Node: "id-lb2", Kind: identity.FindingDiverged}} }},
 		{"notify-master-failed", 0, "degraded: notify_master of web timed out on the owner lb1", func(s status) { s.Hooks = []api.Hook{{Hook: "notify_master", Name: "web", Result: "timed out"}} }},

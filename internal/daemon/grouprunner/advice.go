@@ -47,7 +47,7 @@ func (a *advice) report() check.Report {
 }
 
 func (s *Set) settings() settings.Node {
-	return settings.Node{Cluster: s.Node.Known().Settings, File: s.file.Config()}
+	return settings.Node{Cluster: s.Node.LastKnownState().Settings, File: s.file.Config()}
 }
 
 // ownReport is this node's health report, with one part for each group.
@@ -159,7 +159,7 @@ func (a *advice) Publish(t owner.Report) {
 	b, abridged := h.Encode(members)
 	a.own.sent, a.own.members = &h, members
 	a.own.abridged.Store(abridged)
-	a.Node.SetHint(b)
+	a.Node.SetHealth(b)
 }
 
 // foreignCopies converts foreign copies of addresses to their form in a health report.
@@ -203,7 +203,7 @@ func (s *Set) MemberOf(mac string) string {
 func reported(reports []cluster.SeenReport) []health.Report {
 	out := make([]health.Report, len(reports))
 	for i, r := range reports {
-		out[i] = health.Report{NodeID: r.NodeID, Raw: r.Hint, Age: r.Age, Offset: r.ClockOffset, Applied: r.Applied}
+		out[i] = health.Report{NodeID: r.NodeID, Raw: r.Health, Age: r.Age, Offset: r.ClockOffset, Applied: r.Applied}
 	}
 	return out
 }

@@ -62,7 +62,7 @@ func (s *Set) Members() (all []inplace.Member) {
 		}
 		m := inplace.Member{Name: n.Name, GoesFirst: n.ID < self}
 		for _, t := range owned {
-			if ago, ok := t.members.group.Contact(n.ID); ok {
+			if ago, ok := t.members.group.LastAck(n.ID); ok {
 				m.Replied = max(m.Replied, now-ago)
 			}
 		}
@@ -82,7 +82,7 @@ func (s *Set) Unsettled() string {
 	for _, t := range s.All() {
 		view, status := t.Owner.View(), t.Kept.Status()
 		switch {
-		case view.Owning && t.members.group.Standing().StandIn:
+		case view.Owning && t.members.group.Status().StandIn:
 			return "this node stands in for its peer"
 		case view.Owning != view.Holds(boottime.Now()), view.Owning && !view.Announced, !status.Applied:
 			return "a takeover or a hand-over is in progress"

@@ -35,7 +35,7 @@ func (s *Set) ownIn(group string) health.Seen {
 // peersIn returns the last reports of the other nodes that can own.
 func (s *Set) peersIn(group string) (peers []health.Seen) {
 	reports := s.Seen()
-	for id, n := range s.Node.Known().Nodes {
+	for id, n := range s.Node.LastKnownState().Nodes {
 		if id != s.Node.Self().NodeID && !n.Witness {
 			peers = append(peers, reports[id].In(group))
 		}
@@ -64,7 +64,7 @@ func (s *Set) Indispensable(group string, guarded bool) bool {
 // PeerAnnouncers returns the announcers of the other nodes that can own, by node name.
 func (s *Set) PeerAnnouncers() map[string][]api.Announcer {
 	peers, reports := make(map[string][]api.Announcer), s.Seen()
-	for id, n := range s.Node.Known().Nodes {
+	for id, n := range s.Node.LastKnownState().Nodes {
 		if id != s.Node.Self().NodeID && !n.Witness {
 			peers[n.Name] = reports[id].Announcers
 		}

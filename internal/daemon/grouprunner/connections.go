@@ -25,7 +25,7 @@ func (s *Set) Role(group string) connections.Role {
 	if t == nil {
 		return connections.Role{}
 	}
-	standing := t.members.group.Standing()
+	standing := t.members.group.Status()
 	_, open := t.gate.Term()
 	return connections.Role{Term: standing.Term, Leading: standing.Leading, Owning: open, Announced: open && t.Owner.View().Announced}
 }
@@ -56,7 +56,7 @@ func (s *Set) Addresses(group string) (all []connections.Address) {
 			}
 		}
 	}
-	cluster := s.Node.Known()
+	cluster := s.Node.LastKnownState()
 	services := service.Of(t.State().Instances, s.file.Config(), cluster)
 	for _, a := range t.Kept.Status().Addresses {
 		if in := instances[a.Addr()]; in != nil && a.Wanted { // the zone keeps link-local addresses out

@@ -51,7 +51,7 @@ func (s *Set) inheritCarried() {
 	s.kernel.InheritCarried()
 	// An empty report would end the wait of a member that wants to stop.
 	report, _ := health.NodeReport{Restarting: true}.Encode(1)
-	s.Node.SetHint(report)
+	s.Node.SetHealth(report)
 }
 
 // awaitsElection reports whether a group's loop must not run yet. A starting node replays old states, by
@@ -62,7 +62,7 @@ func (s *Set) awaitsElection(id string) bool {
 		return false
 	}
 	_, carried := p.Tenures[id]
-	standing := g.Standing()
+	standing := g.Status()
 	knowsMembers := id == state.DefaultGroup || standing.LeaseUntil != 0
 	return !carried || !standing.Leading || !knowsMembers
 }

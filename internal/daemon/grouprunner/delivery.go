@@ -22,8 +22,8 @@ const removedPoll = 10 * time.Second
 // adoptSettings gives the file the cluster's settings, and returns their state. While a restarted node replays
 // its log, that is the state at the end of the log: an older one could add or remove an address on lo.
 func (s *Set) adoptSettings() *state.State {
-	known := s.Node.Known()
-	if replays := s.logged != nil && known.Version < s.logged.Version && !s.Node.Group(state.DefaultGroup).Current(); replays {
+	known := s.Node.LastKnownState()
+	if replays := s.logged != nil && known.Version < s.logged.Version && !s.Node.Group(state.DefaultGroup).UpToDate(); replays {
 		known = s.logged
 	}
 	s.file.Adopt(known.Settings)

@@ -27,7 +27,7 @@ func (a *advice) failsBeside(member string) bool {
 // Tracked implements connections.Node.
 func (s *Set) Tracked(group string) []string {
 	if t := s.running(group); t != nil {
-		return service.Of(t.State().Instances, s.file.Config(), s.Node.Known())
+		return service.Of(t.State().Instances, s.file.Config(), s.Node.LastKnownState())
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func (s *Set) Outlook(group string) (o connections.Outlook) {
 			o.Down++
 		}
 	}
-	if owner, known := t.advice.here()[t.members.group.Standing().LeaderID]; known {
+	if owner, known := t.advice.here()[t.members.group.Status().LeaderID]; known {
 		o.Failure, o.Awaited = own.FailureAfterMove(owner.GroupReport), owner.WaitsForTurn()
 	}
 	// Only a leader knows which members are connected, so the age of a report decides.

@@ -30,7 +30,7 @@ type members struct {
 // State returns the cluster's replicated state, with the instances and the history from the group's
 // own log. The default group has both in one log.
 func (m *members) State() *state.State {
-	s, own := m.Node.Group(state.DefaultGroup).Tentative(), m.group.Tentative()
+	s, own := m.Node.Group(state.DefaultGroup).StateToOwn(), m.group.StateToOwn()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	undrained := m.undrained.Load()
@@ -57,7 +57,7 @@ func (m *members) State() *state.State {
 
 // LogFault implements owner.Members. A node that stands in writes nothing, so a full disk is no obstacle.
 func (m *members) LogFault() string {
-	if fault := m.Node.LogFault(); fault == "" || fault != m.DiskFault() || !m.group.Apart() {
+	if fault := m.Node.LogFault(); fault == "" || fault != m.DiskFault() || !m.group.PeerUnheard() {
 		return fault
 	}
 	return ""

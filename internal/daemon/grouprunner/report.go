@@ -75,7 +75,7 @@ type groupReports struct {
 
 // reportOf is what the checks say about the instances of a group.
 func (s *Set) reportOf(id string) check.Report {
-	cluster, file, whole := s.Node.Group(state.DefaultGroup).Tentative(), s.file.Config(), s.Checks.Report()
+	cluster, file, whole := s.Node.Group(state.DefaultGroup).StateToOwn(), s.file.Config(), s.Checks.Report()
 	if len(whole.Instances) == 0 {
 		return whole
 	}

@@ -52,7 +52,7 @@ func (t *Runner) State() *state.State {
 	if t.members.Node.Group(state.DefaultGroup).Replayed() {
 		return t.members.State()
 	}
-	s := *t.members.Known()
+	s := *t.members.LastKnownState()
 	s.Instances = s.ListOf(t.ID)
 	return &s
 }
@@ -144,7 +144,7 @@ func (s *Set) open(t *Runner) {
 		Addresses: func(list *state.State) owner.Resolved { return s.placed(t, list) },
 		Record:    func(m state.Move) { s.write(t, state.Command{Move: s.entryFor(t, m)}) },
 		Loss:      s.Loss,
-		Routed:    func() bool { return s.Node.Known().Pair.Tiebreak.Mode == state.TiebreakRouted },
+		Routed:    func() bool { return s.Node.LastKnownState().Pair.Tiebreak.Mode == state.TiebreakRouted },
 		Beat:      func() { s.Watchdog.Beat(t.ID) },
 	}
 	if !s.kernel.Witness() {

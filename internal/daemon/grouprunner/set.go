@@ -122,7 +122,7 @@ func New(k *dataplane.Kernel, file File, log *slog.Logger) *Set {
 // runner, which exists from the start.
 func (s *Set) Open(p Parts) {
 	s.Parts = p
-	if last, err := p.Node.Group(state.DefaultGroup).Last(); err == nil { // the log's fault is reported elsewhere
+	if last, err := p.Node.Group(state.DefaultGroup).LogEnd(); err == nil { // the log's fault is reported elsewhere
 		s.logged = last.State
 	}
 	s.adoptSettings()

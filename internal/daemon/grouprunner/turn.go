@@ -25,7 +25,7 @@ func (s *Set) Turn(down api.Service) (after string, early bool) {
 		return "", false
 	}
 	stop := health.Stop{Node: s.Node.Self().NodeID, Service: down, Waited: time.Since(since)}
-	reports, file, cluster := s.others(reported(s.Node.Reports())), s.file.Config(), s.Node.Known()
+	reports, file, cluster := s.others(reported(s.Node.Reports())), s.file.Config(), s.Node.LastKnownState()
 	owns := func(id string) bool {
 		return slices.ContainsFunc(reports[id].All(), func(h health.GroupReport) bool { return h.Owning && h.WaitsForTurn() })
 	}
@@ -35,7 +35,7 @@ func (s *Set) Turn(down api.Service) (after string, early bool) {
 		} else if !service.TakesTurns(instances, file, cluster) {
 			return "", false
 		}
-		others, leads := s.eligibleIn(t, health.In(t.ID, reports)), t.members.group.Standing().Leading
+		others, leads := s.eligibleIn(t, health.In(t.ID, reports)), t.members.group.Status().Leading
 		if id := stop.WaitsFor(others, owns); id != "" && leads {
 			after = owner.NameOf(cluster, id)
 		}

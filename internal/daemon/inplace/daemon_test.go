@@ -651,7 +651,7 @@ func TestCarriedAddressChangesItsGroupOnlyWhenItIsSilent(t *testing.T) {
 	run(t, of(files...), func(s site) {
 		carrier := s.Owner(dt.VIP)
 		other := s.Machines[slices.IndexFunc(s.Machines, func(m *dt.Machine) bool { return m != carrier })]
-		if carrier.Node().Group(state.DefaultGroup).Standing().Leading {
+		if carrier.Node().Group(state.DefaultGroup).Status().Leading {
 			t.Fatalf("%v also leads the default group", carrier)
 		}
 		s.leave(carrier)

@@ -13,9 +13,9 @@ const Format = 1
 
 // A Note is what a process leaves to the next one.
 type Note struct {
-	Format int          `json:"format"`
-	NodeID string       `json:"node_id"`
-	Run    identity.Run `json:"run"`
+	Format int                  `json:"format"`
+	NodeID string               `json:"node_id"`
+	Run    identity.Incarnation `json:"run"`
 	// File is a digest of the configuration in force.
 	File string `json:"file"`
 	// Until is when the addresses fall silent, as boottime.Now. The kernel has the same value, unless the lease was given up.

@@ -58,7 +58,7 @@ func Open(o cluster.Options, host advertise.Host, file func() *config.Config) (*
 	m.Address = advertise.NewFollower(advertise.Follower{
 		Node: m.Node, Host: host, File: file, Log: o.Log,
 		Virtual: func() []netip.Addr {
-			return append(placement.FileAddresses(file()), m.Node.Known().VirtualAddresses()...)
+			return append(placement.FileAddresses(file()), m.Node.LastKnownState().VirtualAddresses()...)
 		},
 	})
 	return m, nil

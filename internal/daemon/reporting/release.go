@@ -77,7 +77,7 @@ func (o *Observers) awaitPredecessors(ctx context.Context, r *grouprunner.Runner
 			continue
 		}
 		// The node that handed over may only have passed the group on, so all that are alive are asked.
-		silent, heard := g.Contact(n.ID)
+		silent, heard := g.LastAck(n.ID)
 		alive := n.ID == release.From || heard && policy.InContact(silent, s.Heartbeat.Current)
 		suspect := suspectOf(reports[n.ID], o.disks.lastOf(t.name), n.ID == lastLeader, t.at, s.Heartbeat.Current)
 		if asked := handedOver && alive && limit > 0; asked {

@@ -91,7 +91,7 @@ type Observers struct {
 	// without a cluster.
 	Announcers *announce.Announcers
 	// Routes has the routes and rules that go with the addresses; nil on a witness.
-	Routes *route.Keeper
+	Routes *route.Reconciler
 	// Server provides the status. It is set before anything is served.
 	Server *server.Server
 	runner *script.Executor // of hooks
@@ -127,7 +127,7 @@ func New(c Config) *Observers {
 		o.inheritance, o.Hooks.Inherit = make(chan hook.Inheritance, 1), o.awaitInheritance
 	}
 	if !c.Witness {
-		o.Routes = route.NewKeeper(route.Config{Kernel: c.Kernel, Wanted: o.items, Inherited: o.inheritedItems, Kept: o.keptItems, Log: c.Log, Looked: o.Hooks.Wake, Told: func(all []route.Problem) {
+		o.Routes = route.NewReconciler(route.Config{Kernel: c.Kernel, Wanted: o.items, Inherited: o.inheritedItems, Kept: o.keptItems, Log: c.Log, Looked: o.Hooks.Wake, Told: func(all []route.Problem) {
 			c.Checks.Miss(missing(c.File(), all))
 		}})
 		c.Snapshots.Subscribe(routesSubscriber{o.Routes})
@@ -144,7 +144,7 @@ func New(c Config) *Observers {
 	return o
 }
 
-type routesSubscriber struct{ *route.Keeper }
+type routesSubscriber struct{ *route.Reconciler }
 
 func (r routesSubscriber) Notify() { r.Look() }
 

@@ -53,10 +53,10 @@ func (o *Observers) snapshot() (v view) {
 			v.Groups, groups[g.ID] = append(v.Groups, g), viewOf(g)
 		}
 		base := o.Node.Group(state.DefaultGroup)
-		if base.Standing().LeaderID != "" {
+		if base.Status().LeaderID != "" {
 			o.hadLeader.Store(true)
 		}
-		v.Cluster, v.instances = o.handoffs.join(base.Tentative, groups)
+		v.Cluster, v.instances = o.handoffs.join(base.StateToOwn, groups)
 	}
 	v.HadLeader, v.File, v.Checks, v.Routers = o.hadLeader.Load(), o.File(), o.Checks.Report(), make(map[string]api.VirtualRouter)
 	for _, r := range o.Routers() {

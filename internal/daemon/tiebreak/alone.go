@@ -44,7 +44,7 @@ type survivorFacts struct {
 }
 
 func (s *Service) survivorFacts() survivorFacts {
-	known := s.node.Known()
+	known := s.node.LastKnownState()
 	self := known.Nodes[s.node.Self().NodeID]
 	out := survivorFacts{sighting: s.keeper.Sighting(), drained: (self.Drained || len(known.DrainedIn(self)) > 0) && !s.IgnoresDrain()}
 	for id := range s.keeper.Vote().Groups() {

@@ -52,7 +52,7 @@ func (c *claims) offered() map[string]cloud.Claim {
 
 func (s *Service) hearClaims(_ context.Context, in claimsRequest) (claimsReply, error) {
 	now := boottime.Now()
-	if age := now - in.After; age < 0 || age > max(tellWithin, s.node.Known().Heartbeat.Current) {
+	if age := now - in.After; age < 0 || age > max(tellWithin, s.node.LastKnownState().Heartbeat.Current) {
 		return claimsReply{Now: now, Stale: true}, nil
 	}
 	s.claims.mu.Lock()
@@ -82,7 +82,7 @@ func (s *Service) sendClaims(ctx context.Context) {
 			return
 		}
 		if again = nil; len(s.claims.offered()) > 0 {
-			again = time.After(s.node.Known().Heartbeat.Current / 3)
+			again = time.After(s.node.LastKnownState().Heartbeat.Current / 3)
 		}
 		if last = s.tellClaims(ctx, last); last.Stale {
 			last = s.tellClaims(ctx, last)

@@ -131,7 +131,7 @@ func needsRegister(p pair.Preflight) bool {
 
 // obstacle returns why the way in which the addresses reach this node rules out a tie-breaker, or nil.
 func (s *Service) obstacle(mode state.TiebreakMode) error {
-	known := s.node.Known()
+	known := s.node.LastKnownState()
 	return obstacle(mode, s.cfg.File().Under(known.Settings), known.Instances) // the file may not have followed yet
 }
 
@@ -226,7 +226,7 @@ func (s *Service) cloudHindrance() (why string, f cloudFacts) {
 			peer, _ := s.peer()
 			why, f.despite = describeLoss(s.followOwnEnd(), peer.Name), "the interface"
 		case role.FailedFirst(v):
-			why, f.despite = "its check "+display.WithoutQuery(s.node.Known().Settings.Check)+" fails, and has failed since before its peer fell silent", "the check"
+			why, f.despite = "its check "+display.WithoutQuery(s.node.LastKnownState().Settings.Check)+" fails, and has failed since before its peer fell silent", "the check"
 		}
 	}
 	return why, f

@@ -122,7 +122,7 @@ func (s *Service) applyFile(ctx context.Context, written string, from state.Tieb
 
 // usual returns the setting that suits the way in which the addresses are delivered.
 func (s *Service) usual() state.Tiebreak {
-	if len(s.cfg.File().Delivered(s.node.Known().Instances, config.ByCloud, config.ByProvider)) > 0 {
+	if len(s.cfg.File().Delivered(s.node.LastKnownState().Instances, config.ByCloud, config.ByProvider)) > 0 {
 		return byCloud
 	}
 	return state.Tiebreak{Mode: state.TiebreakLAN}

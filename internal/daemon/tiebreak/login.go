@@ -15,7 +15,7 @@ import (
 // then says why, or works with the files that the operator has made.
 func (s *Service) logins(ctx context.Context, in api.TiebreakLoginRequest) (api.TiebreakLogins, error) {
 	peer, paired := s.peer()
-	if !paired || !s.node.Answer(ctx, func(id string) bool { return id == peer.ID })[peer.ID] {
+	if !paired || !s.node.Probe(ctx, func(id string) bool { return id == peer.ID })[peer.ID] {
 		return api.TiebreakLogins{}, nil
 	}
 	here, err := s.loginHere(ctx, in)

@@ -115,7 +115,7 @@ func (s *Service) isCardLocked(link vip.Link) bool {
 
 // mayHaveDirectCable reports whether the provider lets a cable join the machines. Its carrier ends with the peer's power.
 func (s *Service) mayHaveDirectCable() bool {
-	known := s.node.Known()
+	known := s.node.LastKnownState()
 	file := s.cfg.File().Under(known.Settings)
 	index := file.Index()
 	allows := func(by config.Announcer) bool {

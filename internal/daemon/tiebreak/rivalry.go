@@ -106,7 +106,7 @@ type repeatRequest struct {
 
 // tellPeer sends a reason to repeat the master hook, and reports whether the peer has confirmed.
 func (s *Service) tellPeer(ctx context.Context, path string, in any) bool {
-	ctx, cancel := context.WithTimeout(wait.Urgently(ctx), max(tellWithin, s.node.Known().Heartbeat.Current))
+	ctx, cancel := context.WithTimeout(wait.Urgently(ctx), max(tellWithin, s.node.LastKnownState().Heartbeat.Current))
 	defer cancel()
 	peer, paired := s.peer()
 	if !paired {

@@ -28,7 +28,7 @@ func (s *Service) ApartRouted(group string) bool { return s.Routed() && s.apart(
 // WantedTimeout is cluster.Options.WantedHeartbeat. It is keepalived's where a needless move is expensive, unless the
 // operator has chosen a timeout: under routed, and where migrate has found a master hook.
 func (s *Service) WantedTimeout() time.Duration {
-	known, file := s.node.Known(), s.cfg.File()
+	known, file := s.node.LastKnownState(), s.cfg.File()
 	chosen := settings.Node{Cluster: known.Settings, File: file}.Timeout().Is != 0 || known.Heartbeat.Configured != cluster.AutoHeartbeatMin
 	isPatient := known.Pair.Tiebreak.Mode == state.TiebreakRouted || file.KeepsTimeout()
 	if !isPatient || chosen {

@@ -110,7 +110,7 @@ func (s *Service) change(ctx context.Context, t state.Tiebreak, from *state.Tieb
 	return t, err
 }
 
-func (s *Service) leads() bool { return s.node.Group(state.DefaultGroup).Standing().Leading }
+func (s *Service) leads() bool { return s.node.Group(state.DefaultGroup).Status().Leading }
 
 // commitHere is the leader's side of a change.
 func (s *Service) commitHere(ctx context.Context, in commitRequest) (api.Done, error) {
@@ -145,7 +145,7 @@ func (s *Service) checkFile(t state.Tiebreak) error {
 
 // tryWith tests a setting on this node and then on its peer.
 func (s *Service) tryWith(ctx context.Context, peer state.NodeRecord, t state.Tiebreak) (state.Tiebreak, error) {
-	if !s.node.Answer(ctx, func(id string) bool { return id == peer.ID })[peer.ID] {
+	if !s.node.Probe(ctx, func(id string) bool { return id == peer.ID })[peer.ID] {
 		return t, state.Refuse(state.CodeNotReady, fmt.Sprintf("start %s; only if it is off for good, run: raftvip node remove %[1]s --force", peer.Name),
 			"%s does not respond, and the tie-breaker changes only with both nodes", peer.Name)
 	}
@@ -198,7 +198,7 @@ func (s *Service) tryWith(ctx context.Context, peer state.NodeRecord, t state.Ti
 func (s *Service) awaitRejoin(ctx context.Context) {
 	standsIn := func(id string) bool {
 		g := s.node.Group(id)
-		return g != nil && g.Standing().StandIn
+		return g != nil && g.Status().StandIn
 	}
 	ctx, cancel := context.WithTimeout(ctx, rejoinWithin)
 	defer cancel()
@@ -241,7 +241,7 @@ func (s *Service) unusable(t state.Tiebreak, err error) error {
 	}
 	text := fmt.Sprintf("%s cannot use tiebreak %s: %s", s.node.Self().Name, t, err)
 	_, behindRouter := errors.AsType[lan.RoutedPeerError](err)
-	withoutLAN := "nothing has changed; " + routedFactsOf(s.cfg.File(), s.node.Known()).fixWithoutLAN()
+	withoutLAN := "nothing has changed; " + routedFactsOf(s.cfg.File(), s.node.LastKnownState()).fixWithoutLAN()
 	switch {
 	case errors.Is(err, lan.ErrUndecided):
 		return state.Refuse(state.CodeNotReady, `nothing has changed; see "raftvip status", and try again`, "%s", text)

@@ -30,7 +30,7 @@ func filtersARP(s pair.Status) bool { return s.Own.Preflight.FiltersARP || s.Pee
 
 // Outlook says what the cluster will survive as a pair.
 func (s *Service) Outlook() string {
-	t, how := s.node.Known().Tiebreak, "with tiebreak %s, which %s"
+	t, how := s.node.LastKnownState().Tiebreak, "with tiebreak %s, which %s"
 	if t.Mode == state.TiebreakAuto {
 		t, how = s.usual(), "that uses tiebreak %s if its test passes, and then %s"
 	}
@@ -86,7 +86,7 @@ func (s *Service) testHere(ctx context.Context) pair.Preflight {
 }
 
 func (s *Service) facts() facts {
-	known := s.node.Known()
+	known := s.node.LastKnownState()
 	f := facts{self: s.node.Self().Name, setting: known.Tiebreak, timeout: known.Heartbeat.Current}
 	peer, paired := s.peer()
 	if !paired {

@@ -217,7 +217,7 @@ func (s *Service) ofPair(ip netip.Addr) bool {
 
 // peer returns the other node, if this node is one of exactly two voters and neither is a witness.
 func (s *Service) peer() (peer state.NodeRecord, ok bool) {
-	nodes, self, voters := s.node.Known().Nodes, s.node.Self().NodeID, 0
+	nodes, self, voters := s.node.LastKnownState().Nodes, s.node.Self().NodeID, 0
 	for id, suffrage := range s.node.Suffrages() {
 		if suffrage != cluster.SuffrageVoter {
 			continue

@@ -125,7 +125,7 @@ func (s *Service) addClientLinks(set map[int]bool) {
 	for _, in := range s.cfg.File().Instances {
 		named[in.Interface] = true
 	}
-	for _, in := range s.node.Known().Instances {
+	for _, in := range s.node.LastKnownState().Instances {
 		for _, a := range in.Addresses {
 			named[a.Dev], sources[a.Prefix.Addr()] = true, true
 		}

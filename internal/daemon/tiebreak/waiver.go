@@ -125,7 +125,7 @@ func (s *Service) setAlone(t state.Tiebreak) (done bool, err error) {
 
 // awaitStandIn describes the tie-breaker once a waiver has had the time to take effect.
 func (s *Service) awaitStandIn(ctx context.Context) api.Tiebreak {
-	waiting, cancel := context.WithTimeout(ctx, time.Second+2*s.node.Known().Heartbeat.Promise())
+	waiting, cancel := context.WithTimeout(ctx, time.Second+2*s.node.LastKnownState().Heartbeat.Promise())
 	defer cancel()
 	for first := true; s.waived() && !s.survivorFacts().serving && wait.Sleep(waiting, inForcePoll) == nil; first = false {
 		if first {

@@ -147,7 +147,7 @@ func (s *site) addNode(t *testing.T, advertised card) *dt.Machine {
 		s.admit(t, m, dt.JoinOptions{Advertise: advertised.of(m)})
 		return m
 	}
-	seed := store.Seed{Settings: state.Settings{Check: "http://127.0.0.1/health"}}
+	seed := store.InitialState{Settings: state.Settings{Check: "http://127.0.0.1/health"}}
 	if s.tracksService {
 		seed.Services = []string{trackedService}
 	}

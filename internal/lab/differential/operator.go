@@ -90,7 +90,7 @@ func (w *world) replace(node int, removeFirst bool) bool {
 		id := m.Node().Self().NodeID
 		if err = call(survivor, api.PathRemove, api.NodeRequest{Node: m.Name, Force: true}); err != nil {
 			// A command that a change of the leader interrupts may have taken effect.
-			if w.wait(time.Second); survivor.Node().Known().Nodes[id].ID == "" {
+			if w.wait(time.Second); survivor.Node().LastKnownState().Nodes[id].ID == "" {
 				err = nil
 			}
 		}

@@ -81,13 +81,13 @@ func falling(pauses *event) *event {
 		err := reload(w, true)
 		w.wait(2 * time.Second) // until the peer knows that the limit is lifted
 		node := w.machines[0].Node()
-		for try := 0; try < 2 && node.Known().Heartbeat.Current == Timeout; try++ { // a new leader may miss the first pause
+		for try := 0; try < 2 && node.LastKnownState().Heartbeat.Current == Timeout; try++ { // a new leader may miss the first pause
 			pauses.apply(w, true)
 			w.wait(5 * time.Second)
 		}
-		raised := node.Known().Heartbeat
+		raised := node.LastKnownState().Heartbeat
 		err = errors.Join(err, reload(w, false))
-		for began := time.Now(); node.Known().Heartbeat == raised; w.wait(5 * time.Millisecond) {
+		for began := time.Now(); node.LastKnownState().Heartbeat == raised; w.wait(5 * time.Millisecond) {
 			if err != nil || time.Since(began) > recoverWithin {
 				w.t.Errorf("the timeout does not fall from %v: %v", raised.Current, err)
 				return

@@ -238,7 +238,7 @@ func (w *world) followTimeout() {
 		if now := w.now(); !w.auto || !now.runs(node) || m.Daemon() == nil {
 			continue
 		}
-		timeout := m.Node().Known().Heartbeat.Promise()
+		timeout := m.Node().LastKnownState().Heartbeat.Promise()
 		w.locked(func() {
 			if timeout > w.timeout && !w.judge.paused {
 				w.judge.find(Slowed, time.Now(), "the timeout rises to %v, although no machine has paused", timeout)
@@ -249,5 +249,5 @@ func (w *world) followTimeout() {
 }
 
 func drained(m *daemontest.Machine) bool {
-	return m.Node().Known().Nodes[m.Node().Self().NodeID].Drained && !m.Daemon().Tiebreak().IgnoresDrain()
+	return m.Node().LastKnownState().Nodes[m.Node().Self().NodeID].Drained && !m.Daemon().Tiebreak().IgnoresDrain()
 }

@@ -61,7 +61,7 @@ func sees(n *Node, kind identity.FindingKind) func() error {
 			return err
 		}
 		says := "IDENTITY"
-		if kind == identity.FindingSucceeded {
+		if kind == identity.FindingSuperseded {
 			says = "recovered without"
 		}
 		for _, f := range st.Findings {
@@ -117,7 +117,7 @@ func TestNodeAndItsCloneAreBothFencedOut(t *testing.T) {
 			clone := copyOf(t, c, original, spare, false)
 			must(t, clone.Start())
 			for _, n := range append([]*Node{clone}, c.Nodes...) {
-				netlab.MustWait(t, 20*time.Second, n.Name+" says that two hold an identity", sees(n, identity.FindingTwo))
+				netlab.MustWait(t, 20*time.Second, n.Name+" says that two hold an identity", sees(n, identity.FindingCloned))
 			}
 			// Then the network is cut so that each of the two has one other on its side.
 			rest := c.Others(original)
@@ -214,7 +214,7 @@ func TestCloneWithTheSameIPAddressIsDetected(t *testing.T) {
 			netlab.MustWait(t, 30*time.Second, "the copy says that another machine has its address", func() error { return says(clone) })
 			rest := c.Others(original)
 			for _, n := range rest {
-				netlab.MustWait(t, 30*time.Second, n.Name+" says that two hold an identity", sees(n, identity.FindingTwo))
+				netlab.MustWait(t, 30*time.Second, n.Name+" says that two hold an identity", sees(n, identity.FindingCloned))
 			}
 			get[*netlab.Host](t)(c.Lab.WaitOwner(bounded(t, 30*time.Second), vip4, rest[0].Host, rest[1].Host))
 			t.Logf("all said so %s after the start of the copy", time.Since(began).Round(time.Millisecond))

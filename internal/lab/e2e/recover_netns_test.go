@@ -59,7 +59,7 @@ func TestRecoverFromBackup(t *testing.T) {
 		must(t, n.Start())
 	}
 	for _, n := range c.Nodes {
-		netlab.MustWait(t, 30*time.Second, n.Name+" finds out", sees(n, identity.FindingSucceeded))
+		netlab.MustWait(t, 30*time.Second, n.Name+" finds out", sees(n, identity.FindingSuperseded))
 	}
 	get[*netlab.Host](t)(c.Lab.WaitOwner(bounded(t, 10*time.Second), vip4, fresh.Host))
 }

@@ -147,7 +147,7 @@ func restoreOne(y *year) string {
 		if !n.Running() && strings.Contains(n.Daemon().Output(), "--replace") {
 			return nil
 		}
-		return sees(by, identity.FindingBack)()
+		return sees(by, identity.FindingRolledBack)()
 	})
 	if n.Running() {
 		must(y.t, n.Kill())

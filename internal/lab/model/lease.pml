@@ -606,7 +606,7 @@ inline call_release(i, j) {
 #define MAY_REBIND(j, t) (n[j].newest <= t && n[j].pterm <= t)
 #endif
 
-/* Promise.Rebind, Ledger.Bind */
+/* Promise.Renew, Ledger.Renewed */
 #define REBIND(i, j) \
 	:: d_step { n[i].back && K(i, j).unbound && MAY_REBIND(j, n[i].led) -> \
 		if \

@@ -58,7 +58,7 @@ type Host interface {
 
 // A Cluster is a *cluster.Node.
 type Cluster interface {
-	Known() *state.State
+	LastKnownState() *state.State
 	HeartbeatDatagrams(nodeID string) (sent, answered uint64)
 	Detour(nodeID string) string
 }
@@ -106,7 +106,7 @@ func (w *Watcher) Report() Report {
 // Run looks until ctx ends.
 func (w *Watcher) Run(ctx context.Context) {
 	for wait.Sleep(ctx, wait.UntilAligned(lookEvery)) == nil {
-		s := w.Cluster.Known()
+		s := w.Cluster.LastKnownState()
 		lans := w.otherLANs(s)
 		w.report.Store(&Report{
 			Routes: w.routes(s), Losses: w.losses(s), OtherLANs: lans, Unadvertised: unadvertised(s, lans), Cards: w.Cards(ctx),

@@ -44,7 +44,7 @@ func (f *File) editedSince(last Snapshot, c *config.Config) bool {
 // aheadOfCluster reports whether a configuration differs from the cluster because it was edited, and
 // not because it is out of date.
 func (f *File) aheadOfCluster(c *config.Config, unshared bool) bool {
-	s, base := f.cluster.Known(), f.agreed()
+	s, base := f.cluster.LastKnownState(), f.agreed()
 	if !s.Founded() || !differs(s, c) {
 		return false
 	}

@@ -19,16 +19,16 @@ import (
 // A Cluster is what the file is compared with: a cluster.Node.
 type Cluster interface {
 	State() *state.State
-	// Known returns State, or the state in the log if no entry has been applied since the start.
-	Known() *state.State
+	// LastKnownState returns State, or the state in the log if no entry has been applied since the start.
+	LastKnownState() *state.State
 	Changed() <-chan struct{}
 }
 
 // A Store persists the content on which the file and the cluster last agreed, and the last good
 // configuration. A store.DataDir implements it.
 type Store interface {
-	Base() (map[string]string, error)
-	WriteBase(map[string]string) error
+	AgreedConfig() (map[string]string, error)
+	WriteAgreedConfig(map[string]string) error
 	LastConfig(into any) error
 	WriteLastConfig(any) error
 }
@@ -203,7 +203,7 @@ func (f *File) readAt(stage config.Stage) (r Reading, err error) {
 // Join sets the cluster that the file is compared with. Call it before any concurrent use of the
 // File.
 func (f *File) Join(c Cluster) {
-	base, err := f.store.Base()
+	base, err := f.store.AgreedConfig()
 	if err != nil { // the node then compares its file as it did after its join
 		f.log.Warn("ignoring a damaged file of the data directory", "error", err)
 	}
@@ -315,7 +315,7 @@ func (f *File) agree(c placement.Content) {
 	if known {
 		return
 	}
-	if err := f.store.WriteBase(c); err != nil {
+	if err := f.store.WriteAgreedConfig(c); err != nil {
 		f.log.Error("cannot save the configuration that this node's file and the cluster share", "error", err)
 	}
 }

@@ -19,7 +19,7 @@ type curious struct {
 	f *File
 }
 
-func (c curious) Known() *state.State { return c.State() }
+func (c curious) LastKnownState() *state.State { return c.State() }
 
 func (c curious) State() *state.State {
 	asked := make(chan struct{})
@@ -37,8 +37,8 @@ func (curious) Changed() <-chan struct{} { return nil }
 // A memory is a data directory.
 type memory struct{ last []byte }
 
-func (*memory) Base() (map[string]string, error)  { return nil, nil }
-func (*memory) WriteBase(map[string]string) error { return nil }
+func (*memory) AgreedConfig() (map[string]string, error)  { return nil, nil }
+func (*memory) WriteAgreedConfig(map[string]string) error { return nil }
 
 func (m *memory) WriteLastConfig(c any) (err error) {
 	m.last, err = json.Marshal(c)

@@ -27,7 +27,7 @@ type Configurer interface {
 // changes, unless force is set. After an error, the node and the cluster keep their previous
 // configuration.
 func (f *File) Propose(ctx context.Context, by Configurer, r Reading, force bool) ([]string, error) {
-	before := f.cluster.Known()
+	before := f.cluster.LastKnownState()
 	f.offer(&offer{Reading: r})
 	changes, err := f.propose(ctx, by, r.Config, force)
 	switch waits := f.withdraw(); {
@@ -50,7 +50,7 @@ func (f *File) ProposePart(ctx context.Context, by Configurer, r Reading, part a
 	if err != nil {
 		return nil, err
 	}
-	f.accepted(f.cluster.Known(), part.Configuration) // so this file may take its own additions back
+	f.accepted(f.cluster.LastKnownState(), part.Configuration) // so this file may take its own additions back
 	r.of.Unshared = true
 	f.Apply(r)
 	f.Defer(r)
@@ -147,7 +147,7 @@ var errNotReleased = api.WithHint(errors.New("the leader's version cannot change
 
 func (f *File) propose(ctx context.Context, by Configurer, c *config.Config, force bool) ([]string, error) {
 	for i := 1; ; i++ {
-		changed, s := f.cluster.Changed(), f.cluster.Known()
+		changed, s := f.cluster.Changed(), f.cluster.LastKnownState()
 		in, err := f.Request(s, c, force)
 		if err != nil {
 			return nil, err

@@ -19,9 +19,9 @@ type leader struct {
 	inForce []int // priorities in force before and after the change
 }
 
-func (l *leader) State() *state.State    { return l.state }
-func (l *leader) Known() *state.State    { return l.state }
-func (*leader) Changed() <-chan struct{} { return nil }
+func (l *leader) State() *state.State          { return l.state }
+func (l *leader) LastKnownState() *state.State { return l.state }
+func (*leader) Changed() <-chan struct{}       { return nil }
 
 func (l *leader) Configure(_ context.Context, in api.ConfigureRequest) (api.Configured, error) {
 	if l.refuses != nil {

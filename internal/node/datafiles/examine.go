@@ -106,7 +106,7 @@ func open(dir string) error {
 		return err
 	}
 	defer data.Close()
-	if _, err := data.Claim(id.Name, machine.Facts{}); errors.Is(err, store.ErrDamaged) {
+	if _, err := data.CheckMachine(id.Name, machine.Facts{}); errors.Is(err, store.ErrDamaged) {
 		return err // its other errors are about the machine or the copy
 	}
 	silent := slog.New(slog.DiscardHandler)

@@ -110,7 +110,7 @@ const (
 	listenAtLeast = 2 * time.Second
 )
 
-// An absence is what a node has seen of one group since it has been Apart.
+// An absence is what a node has seen of one group since its peer has been unheard.
 type absence struct {
 	// since is when this process first saw that, so that its own pause does not pass for the peer's silence.
 	since time.Duration
@@ -180,7 +180,7 @@ func (a absence) claim(v pair.View) Claim {
 // and only the replies to its first heartbeat show a stand-in.
 func listenFor(v pair.View) time.Duration { return max(v.Promise+v.Pace, listenAtLeast) }
 
-// decide returns what a node does for a group while it is Apart.
+// decide returns what a node does for a group while its peer is unheard.
 func decide(now time.Duration, v pair.View, r Role, a absence) action {
 	var (
 		leased    = v.Backed || v.OnLAN

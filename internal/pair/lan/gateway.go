@@ -122,7 +122,7 @@ func (c *Config) isUnique(p netip.Prefix) bool {
 	onItsLAN := func(in state.Instance) bool {
 		return slices.ContainsFunc(in.Addresses, func(a state.Address) bool { return p.Contains(a.Prefix.Addr()) })
 	}
-	return p.Addr().IsGlobalUnicast() && !c.IsVirtual(p.Addr()) && slices.ContainsFunc(c.Node.Known().Instances, onItsLAN)
+	return p.Addr().IsGlobalUnicast() && !c.IsVirtual(p.Addr()) && slices.ContainsFunc(c.Node.LastKnownState().Instances, onItsLAN)
 }
 
 // routedAddr returns this machine's address for the frames that the gateway forwards, or the zero value.

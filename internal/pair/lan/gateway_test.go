@@ -38,7 +38,7 @@ type memberAt struct {
 
 func (n memberAt) Advertise() string { return n.addr + ":7355" }
 
-func (memberAt) Known() *state.State {
+func (memberAt) LastKnownState() *state.State {
 	return &state.State{Instances: []state.Instance{{Addresses: []state.Address{
 		{Prefix: netip.MustParsePrefix("192.0.2.100/24")}, {Prefix: netip.MustParsePrefix("10.0.0.100/24")},
 	}}}}

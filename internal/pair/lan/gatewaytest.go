@@ -59,7 +59,7 @@ func (t *test) measure(ctx context.Context, questions func(*test) bool) bool {
 
 // keepsUp reports whether a gateway that has just answered does so twice in a row, in time for a lease.
 func (t *test) keepsUp(ctx context.Context, g *Gateway) bool {
-	within := min(testEvery, t.cfg.Node.Known().Heartbeat.Current/3)
+	within := min(testEvery, t.cfg.Node.LastKnownState().Heartbeat.Current/3)
 	for try, answered := 0, true; try < gatewayTries && ctx.Err() == nil; try++ {
 		before := answered
 		answered = t.measure(ctx, func(t *test) bool { return t.reaches(ctx, g, 1, within) })
@@ -73,7 +73,7 @@ func (t *test) keepsUp(ctx context.Context, g *Gateway) bool {
 
 // isPrompt reports whether the gateway answers two questions in quick succession. Each may be repeated once.
 func (t *test) isPrompt(ctx context.Context, g *Gateway) bool {
-	within := min(answerWithin, t.cfg.Node.Known().Heartbeat.Current/3) / 2
+	within := min(answerWithin, t.cfg.Node.LastKnownState().Heartbeat.Current/3) / 2
 	return t.measure(ctx, func(t *test) bool {
 		answered := t.reaches(ctx, g, 2, within)
 		return answered && t.reaches(ctx, g, 2, within)

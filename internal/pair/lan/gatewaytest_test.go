@@ -38,7 +38,7 @@ func (g *scriptedGateway) Receive() (frame []byte) {
 
 type usualNode struct{ Node }
 
-func (usualNode) Known() *state.State {
+func (usualNode) LastKnownState() *state.State {
 	var s state.State
 	s.Heartbeat.Current = timeout
 	return &s

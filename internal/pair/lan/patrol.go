@@ -62,7 +62,7 @@ func (p *patrol) round(ctx context.Context) time.Duration {
 			return slowAsk - answerWithin
 		}
 	}
-	s, known := p.cfg.Keeper.Status(), p.cfg.Node.Known()
+	s, known := p.cfg.Keeper.Status(), p.cfg.Node.LastKnownState()
 	peerFailedTest := s.Peer.Preflight.Silent && s.Peer.Preflight.Fault != "" // a poll alone moves nothing
 	suspected := peerFailedTest && !s.Own.Preflight.Silent
 	l, linkDown := p.pickLeader(known.Tiebreak.Gateway, suspected)
@@ -176,7 +176,7 @@ func (t *test) checkReach(ctx context.Context, addr netip.Addr, tries int, answe
 	if now := t.knowledge().unreached; now != before {
 		return !now.IsValid()
 	}
-	g, err := t.cfg.gatewayOf(t.cfg.Node.Known().Tiebreak.Gateway, slices.DeleteFunc(t.targets(), func(o Target) bool { return o.Addr != addr }))
+	g, err := t.cfg.gatewayOf(t.cfg.Node.LastKnownState().Tiebreak.Gateway, slices.DeleteFunc(t.targets(), func(o Target) bool { return o.Addr != addr }))
 	reached := err == nil && (t.cfg.Waived() || t.reaches(ctx, &g, tries, answerWithin))
 	untested := err != nil || ctx.Err() != nil
 	if reached || untested || !answersOthers {

@@ -42,7 +42,7 @@ type Role struct {
 
 // A Node is the cluster.Node.
 type Node interface {
-	Known() *state.State
+	LastKnownState() *state.State
 	Advertise() string
 	Detour(nodeID string) string
 	Call(ctx context.Context, address, path string, in, out any) error
@@ -184,7 +184,7 @@ func (w *Watcher) Crowding() int { return max(w.spent()-burstShare, 0) }
 
 // addrOf returns the IP address of a member. A name is not resolved.
 func (w *Watcher) addrOf(id string) netip.Addr {
-	at, _ := netip.ParseAddrPort(w.cfg.Node.Known().Nodes[id].Address)
+	at, _ := netip.ParseAddrPort(w.cfg.Node.LastKnownState().Nodes[id].Address)
 	return at.Addr().Unmap().WithZone("")
 }
 
@@ -199,7 +199,7 @@ func (w *Watcher) routedAddrOf(id string, g Gateway, told Heard) netip.Addr {
 func (w *Watcher) call(ctx context.Context, id, path string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, CallWithin)
 	defer cancel()
-	return w.cfg.Node.Call(ctx, w.cfg.Node.Known().Nodes[id].Address, path, in, out)
+	return w.cfg.Node.Call(ctx, w.cfg.Node.LastKnownState().Nodes[id].Address, path, in, out)
 }
 
 func (w *Watcher) debug(what string, err error) {

@@ -33,7 +33,7 @@ type Group struct {
 	Last state.Move
 	// Awaits reports whether the ownership loop will write a takeover itself, once this node leads.
 	Awaits func(state.Move) bool
-	// Leading and StandIn are as in group.Standing.
+	// Leading and StandIn are as in group.Status.
 	Leading, StandIn bool
 	Leader           string // node ID, or ""
 	Apply            func(context.Context, state.Command) error

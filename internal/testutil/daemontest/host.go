@@ -169,14 +169,14 @@ func (inspector) UnitsOfProcesses(string) map[int]string { return nil }
 
 func (i inspector) HasDefaultRoute(bool) (bool, error) { return !i.NoDefaultRoute.Load(), nil }
 
-func (i inspector) NewConflictListener(_ *slog.Logger, sink func(vip.Claim)) server.ConflictListener {
+func (i inspector) NewConflictListener(_ *slog.Logger, sink func(vip.Conflict)) server.ConflictListener {
 	return conflictListener{i.kernel, sink}
 }
 
 // A conflictListener passes on the claims that Machine.HearClaim injects.
 type conflictListener struct {
 	kernel *kernel
-	sink   func(vip.Claim)
+	sink   func(vip.Conflict)
 }
 
 func (conflictListener) Listen([]netip.Addr) {}
@@ -193,4 +193,4 @@ func (l conflictListener) Run(ctx context.Context) error {
 }
 
 // HearClaim delivers another machine's ARP packet for an address to the running daemon.
-func (m *Machine) HearClaim(c vip.Claim) { m.process.kernel.claims <- c }
+func (m *Machine) HearClaim(c vip.Conflict) { m.process.kernel.claims <- c }

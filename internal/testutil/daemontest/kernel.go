@@ -24,7 +24,7 @@ type kernel struct {
 	*viptest.Host
 	*viptest.Guard
 	p      *process
-	claims chan vip.Claim
+	claims chan vip.Conflict
 
 	// The fields below are guarded by the world's mutex.
 	kind   guard.Kind
@@ -40,7 +40,7 @@ type kernel struct {
 }
 
 func newKernel(p *process) *kernel {
-	k := &kernel{Host: viptest.NewHost(nil, Link), Guard: &viptest.Guard{}, p: p, claims: make(chan vip.Claim), up: map[netip.Addr]bool{}}
+	k := &kernel{Host: viptest.NewHost(nil, Link), Guard: &viptest.Guard{}, p: p, claims: make(chan vip.Conflict), up: map[netip.Addr]bool{}}
 	if p.w.Wiring != nil {
 		p.w.Wiring.Boot(p.Machine, k.Host)
 	} else {
@@ -233,7 +233,7 @@ func (k *kernel) Status() guard.Status {
 func (*kernel) Lateness() time.Duration                { return time.Millisecond }
 func (*kernel) AddressLifetime() time.Duration         { return 30 * time.Second }
 func (*kernel) Covers(int) error                       { return nil }
-func (*kernel) Hush(uint32)                            {}
+func (*kernel) CloseListeners(uint32)                  {}
 func (*kernel) Run(ctx context.Context) error          { <-ctx.Done(); return nil }
 func (*kernel) Entries() ([]guard.Entry, error)        { return nil, errors.ErrUnsupported }
 func (*kernel) TryListen(uint32, netip.AddrPort) error { return errors.ErrUnsupported }
@@ -242,7 +242,7 @@ func (*kernel) Listen(uint32, netip.AddrPort) (net.Listener, error) {
 	return nil, errors.ErrUnsupported
 }
 
-// busyLinks is the dataplane.Hearing of links that always have traffic.
+// busyLinks is the dataplane.TrafficWatch of links that always have traffic.
 type busyLinks struct{}
 
 func (busyLinks) Heard(int) bool                            { return true }

@@ -126,10 +126,10 @@ type files struct{ atomic.Pointer[fstest.MapFS] }
 func (f *files) Open(name string) (fs.File, error) { return f.Load().Open(name) }
 
 // Init makes the machine the first node of a cluster, as "raftvip init" does.
-func (m *Machine) Init(services ...string) { m.InitWith(store.Seed{Services: services}) }
+func (m *Machine) Init(services ...string) { m.InitWith(store.InitialState{Services: services}) }
 
 // InitWith is Init with all that the flags of "raftvip init" can give.
-func (m *Machine) InitWith(seed store.Seed) {
+func (m *Machine) InitWith(seed store.InitialState) {
 	m.w.must(m.install(m.identity(store.OriginInit, false), m.w.secret, store.Cache{}, &seed))
 }
 
@@ -185,7 +185,7 @@ func (m *Machine) identity(origin store.Origin, witness bool) store.Identity {
 	return store.Identity{ClusterID: m.w.secret.ClusterID(), NodeID: store.NewNodeID(m.Name), Name: m.Name, Witness: witness, Origin: origin}
 }
 
-func (m *Machine) install(id store.Identity, secret pki.Secret, cache store.Cache, seed *store.Seed) error {
+func (m *Machine) install(id store.Identity, secret pki.Secret, cache store.Cache, seed *store.InitialState) error {
 	m.awaitEnd()
 	if err := os.RemoveAll(m.Dir); err != nil {
 		return err

@@ -88,7 +88,7 @@ func (h inPlaceHost) Exit() {
 	}
 	for _, id := range node.Groups() {
 		if g := node.Group(id); g != nil {
-			g.Bar("the process has exited")
+			g.FenceOut("the process has exited")
 		}
 	}
 }

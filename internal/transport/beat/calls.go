@@ -56,7 +56,7 @@ func parseCall(message []byte) (call, error) {
 // Call repeats a request for a group in a term until the node replies or ctx ends. It first waits
 // for about a round trip, because the caller has just sent the same request by TCP. The node may
 // handle the request twice, and late.
-func (s *Sender) Call(ctx context.Context, node string, in Led, request func() []byte) ([]byte, error) {
+func (s *Sender) Call(ctx context.Context, node string, in GroupTerm, request func() []byte) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.pairs[node]
@@ -159,8 +159,8 @@ func (s *callServer) serve(path Conn, message []byte) error {
 
 // ServeCalls is like Serve, and also answers Sender.Call. It runs answerCall concurrently, once for
 // each call. If that returns nothing, it runs again when the call is repeated.
-func ServeCalls(conn Conn, answer func(Led) Result, answerCall func(group string, request []byte) []byte) error {
-	if err := conn.Send(AppendAnswer(nil, Answer{Seq: callsOffered})); err != nil {
+func ServeCalls(conn Conn, answer func(GroupTerm) Result, answerCall func(group string, request []byte) []byte) error {
+	if err := conn.Send(appendAnswer(nil, Answer{Seq: callsOffered})); err != nil {
 		return err
 	}
 	calls := &callServer{answer: answerCall, replies: make(map[uint64][]byte)}

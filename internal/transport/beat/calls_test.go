@@ -77,7 +77,7 @@ func runCalls(t *testing.T, serve func(Conn) error, test func(call func(request 
 		test(func(request string) (string, error) {
 			ctx, cancel := context.WithTimeout(l.ctx, time.Minute)
 			defer cancel()
-			reply, err := l.sender.Call(ctx, "b", Led{"g", 1}, func() []byte { return []byte(request) })
+			reply, err := l.sender.Call(ctx, "b", GroupTerm{"g", 1}, func() []byte { return []byte(request) })
 			return string(reply), err
 		})
 	})

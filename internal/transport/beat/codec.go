@@ -16,20 +16,20 @@ const (
 	maxMessage = 1 << 16
 )
 
-// A Beat is a coalesced heartbeat. It lists the groups that its sender leads.
-type Beat struct {
+// A Batch is a coalesced heartbeat. It lists the groups that its sender leads.
+type Batch struct {
 	// Seq numbers the beats of a connection. A repeated beat keeps its number.
 	Seq    uint64
-	Groups []Led
+	Groups []GroupTerm
 }
 
-// A Led is one group that the sender leads in a term.
-type Led struct {
+// A GroupTerm is one group that the sender leads in a term.
+type GroupTerm struct {
 	Group string
 	Term  uint64
 }
 
-// An Answer is the reply to a Beat, with one result per group, in the same order.
+// An Answer is the reply to a Batch, with one result per group, in the same order.
 type Answer struct {
 	Seq     uint64
 	Results []Result
@@ -72,8 +72,8 @@ const (
 	kindReply  = 0x04
 )
 
-// AppendBeat appends the encoding of a beat.
-func AppendBeat(b []byte, m Beat) []byte {
+// AppendBatch appends the encoding of a beat.
+func AppendBatch(b []byte, m Batch) []byte {
 	b = append(b, kindBeat)
 	b = binary.AppendUvarint(b, m.Seq)
 	b = binary.AppendUvarint(b, uint64(len(m.Groups)))
@@ -84,8 +84,8 @@ func AppendBeat(b []byte, m Beat) []byte {
 	return b
 }
 
-// AppendAnswer appends the encoding of an answer.
-func AppendAnswer(b []byte, m Answer) []byte {
+// appendAnswer appends the encoding of an answer.
+func appendAnswer(b []byte, m Answer) []byte {
 	b = append(b, kindAnswer)
 	b = binary.AppendUvarint(b, m.Seq)
 	b = binary.AppendUvarint(b, uint64(len(m.Results)))
@@ -105,8 +105,8 @@ func appendText(b []byte, s string, most int) []byte {
 	return append(append(b, byte(len(s))), s...)
 }
 
-// ParseBeat decodes a beat into m, reusing its slices.
-func ParseBeat(b []byte, m *Beat) error {
+// parseBatch decodes a beat into m, reusing its slices.
+func parseBatch(b []byte, m *Batch) error {
 	p := parser{b}
 	m.Groups = m.Groups[:0]
 	if p.byte() != kindBeat {
@@ -123,7 +123,7 @@ func ParseBeat(b []byte, m *Beat) error {
 		if i < len(last) {
 			name = last[i].Group
 		}
-		m.Groups = append(m.Groups, Led{Group: p.text(name), Term: p.uvarint()})
+		m.Groups = append(m.Groups, GroupTerm{Group: p.text(name), Term: p.uvarint()})
 		if p.rest == nil {
 			break
 		}
@@ -131,8 +131,8 @@ func ParseBeat(b []byte, m *Beat) error {
 	return p.end()
 }
 
-// ParseAnswer decodes an answer into m, reusing its slices.
-func ParseAnswer(b []byte, m *Answer) error {
+// parseAnswer decodes an answer into m, reusing its slices.
+func parseAnswer(b []byte, m *Answer) error {
 	p := parser{b}
 	m.Results = m.Results[:0]
 	if p.byte() != kindAnswer {

@@ -9,27 +9,27 @@ import (
 )
 
 func TestMessagesRoundTrip(t *testing.T) {
-	beats := []Beat{
+	beats := []Batch{
 		{Seq: 1},
-		{Seq: 1 << 63, Groups: []Led{{"default", 7}, {"VI_2", 1<<60 + 3}, {strings.Repeat("x", maxName), 0}}},
+		{Seq: 1 << 63, Groups: []GroupTerm{{"default", 7}, {"VI_2", 1<<60 + 3}, {strings.Repeat("x", maxName), 0}}},
 	}
-	var got Beat
+	var got Batch
 	for _, want := range beats {
-		b := AppendBeat(nil, want)
-		if err := ParseBeat(b, &got); err != nil || got.Seq != want.Seq || len(got.Groups) != len(want.Groups) || len(want.Groups) > 0 && !reflect.DeepEqual(got.Groups, want.Groups) {
+		b := AppendBatch(nil, want)
+		if err := parseBatch(b, &got); err != nil || got.Seq != want.Seq || len(got.Groups) != len(want.Groups) || len(want.Groups) > 0 && !reflect.DeepEqual(got.Groups, want.Groups) {
 			t.Errorf("%+v came back as %+v, %v", want, got, err)
 		}
-		cutOff(t, b, func(b []byte) error { return ParseBeat(b, new(Beat)) })
+		cutOff(t, b, func(b []byte) error { return parseBatch(b, new(Batch)) })
 	}
 	want := Answer{Seq: 9, Results: []Result{
 		{Verdict: Agreed, Term: 7, LastLog: 100}, {Verdict: Refused, Term: 1 << 60}, {Verdict: Unheard}, {Verdict: Failed, Why: "no such group here"},
 	}}
-	b := AppendAnswer(nil, want)
+	b := appendAnswer(nil, want)
 	var back Answer
-	if err := ParseAnswer(b, &back); err != nil || !reflect.DeepEqual(back, want) {
+	if err := parseAnswer(b, &back); err != nil || !reflect.DeepEqual(back, want) {
 		t.Errorf("%+v came back as %+v, %v", want, back, err)
 	}
-	cutOff(t, b, func(b []byte) error { return ParseAnswer(b, new(Answer)) })
+	cutOff(t, b, func(b []byte) error { return parseAnswer(b, new(Answer)) })
 }
 
 // cutOff tries a message with something missing, and with something more.
@@ -46,37 +46,37 @@ func cutOff(t *testing.T, b []byte, parse func([]byte) error) {
 }
 
 func TestMessageWithTooManyGroupsIsRefused(t *testing.T) {
-	if err := ParseBeat(AppendBeat(nil, Beat{Groups: make([]Led, MaxGroups+1)}), new(Beat)); !errors.Is(err, ErrFormat) {
+	if err := parseBatch(AppendBatch(nil, Batch{Groups: make([]GroupTerm, MaxGroups+1)}), new(Batch)); !errors.Is(err, ErrFormat) {
 		t.Error(err)
 	}
-	if err := ParseAnswer(AppendAnswer(nil, Answer{Results: make([]Result, MaxGroups+1)}), new(Answer)); !errors.Is(err, ErrFormat) {
+	if err := parseAnswer(appendAnswer(nil, Answer{Results: make([]Result, MaxGroups+1)}), new(Answer)); !errors.Is(err, ErrFormat) {
 		t.Error(err)
 	}
 	// The largest one is a message.
-	long := Beat{Seq: 1 << 63, Groups: make([]Led, MaxGroups)}
+	long := Batch{Seq: 1 << 63, Groups: make([]GroupTerm, MaxGroups)}
 	for i := range long.Groups {
-		long.Groups[i] = Led{strings.Repeat("x", maxName), 1 << 63}
+		long.Groups[i] = GroupTerm{strings.Repeat("x", maxName), 1 << 63}
 	}
-	if n := len(AppendBeat(nil, long)); n >= maxMessage {
+	if n := len(AppendBatch(nil, long)); n >= maxMessage {
 		t.Errorf("%d bytes", n)
 	}
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add(AppendBeat(nil, Beat{Seq: 3, Groups: []Led{{"default", 7}}}))
-	f.Add(AppendAnswer(nil, Answer{Seq: 3, Results: []Result{{Verdict: Failed, Why: "x"}, {Term: 1 << 62}}}))
+	f.Add(AppendBatch(nil, Batch{Seq: 3, Groups: []GroupTerm{{"default", 7}}}))
+	f.Add(appendAnswer(nil, Answer{Seq: 3, Results: []Result{{Verdict: Failed, Why: "x"}, {Term: 1 << 62}}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var m Beat
-		if ParseBeat(b, &m) == nil {
-			var again Beat
-			if err := ParseBeat(AppendBeat(nil, m), &again); err != nil || len(again.Groups) != len(m.Groups) {
+		var m Batch
+		if parseBatch(b, &m) == nil {
+			var again Batch
+			if err := parseBatch(AppendBatch(nil, m), &again); err != nil || len(again.Groups) != len(m.Groups) {
 				t.Errorf("%v: %+v, %+v", err, m, again)
 			}
 		}
 		var a Answer
-		if ParseAnswer(b, &a) == nil {
+		if parseAnswer(b, &a) == nil {
 			var again Answer
-			if err := ParseAnswer(AppendAnswer(nil, a), &again); err != nil || len(again.Results) != len(a.Results) {
+			if err := parseAnswer(appendAnswer(nil, a), &again); err != nil || len(again.Results) != len(a.Results) {
 				t.Errorf("%v: %+v, %+v", err, a, again)
 			}
 		}

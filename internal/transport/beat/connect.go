@@ -35,7 +35,7 @@ func (s *Sender) breakLocked(p *pair) {
 		p.conn = nil
 	}
 	p.outstanding, p.repeat, p.paths, p.takesCalls = nil, 0, paths{}, false
-	p.answer(ErrOrdinary)
+	p.answer(ErrSendAlone)
 }
 
 // replaceLocked is called while a connection is not answered in time. It tries a new one: rarely if
@@ -91,13 +91,13 @@ func (s *Sender) dialLocked(p *pair, now time.Duration) {
 // awaitReply exchanges an empty beat on a new connection. It closes the connection if that fails.
 func awaitReply(ctx context.Context, conn Conn, reply *Answer) error {
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	err := conn.Send(AppendBeat(nil, Beat{}))
+	err := conn.Send(AppendBatch(nil, Batch{}))
 	var b []byte
 	if err == nil {
 		b, err = conn.Receive()
 	}
 	if err == nil {
-		err = ParseAnswer(b, reply)
+		err = parseAnswer(b, reply)
 	}
 	if !stop() {
 		return ctx.Err()

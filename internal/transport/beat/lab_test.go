@@ -22,9 +22,9 @@ type voter struct {
 	silent bool     // it answers nothing
 	kept   [][]byte // what it got and has not answered
 	conns  []*voterConn
-	beats  []Beat
+	beats  []Batch
 	at     []time.Duration // when they came
-	result func(Led) Result
+	result func(GroupTerm) Result
 	dial   error
 }
 
@@ -39,8 +39,8 @@ type voterConn struct {
 func (c *voterConn) Send(b []byte) error {
 	c.v.mu.Lock()
 	defer c.v.mu.Unlock()
-	var m Beat
-	if err := ParseBeat(b, &m); err != nil {
+	var m Batch
+	if err := parseBatch(b, &m); err != nil {
 		return err
 	}
 	c.v.beats, c.v.at = append(c.v.beats, m), append(c.v.at, c.now())
@@ -73,7 +73,7 @@ func (c *voterConn) Receive() ([]byte, error) {
 func (c *voterConn) Close() error { c.once.Do(func() { close(c.closed) }); return nil }
 
 // took returns the beats that have come since the last call, and when.
-func (v *voter) took() ([]Beat, []time.Duration) {
+func (v *voter) took() ([]Batch, []time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	b, at := v.beats, v.at
@@ -149,7 +149,7 @@ type lab struct {
 func newLab(t *testing.T, voters ...string) *lab {
 	l := &lab{t: t, start: time.Now(), voters: make(map[string]*voter), ended: make(chan error, 1)}
 	for _, v := range voters {
-		l.voters[v] = &voter{result: func(g Led) Result { return Result{Verdict: Agreed, Term: g.Term, LastLog: 5} }}
+		l.voters[v] = &voter{result: func(g GroupTerm) Result { return Result{Verdict: Agreed, Term: g.Term, LastLog: 5} }}
 	}
 	l.sender = NewSender(Options{Now: l.now, Log: testutil.Logger(t, "a"), Dial: func(_ context.Context, node, _ string) (Conn, error) {
 		v := l.voters[node]

@@ -54,7 +54,7 @@ func runDual(t *testing.T, delay time.Duration, test func(l *dualLab)) {
 		defer l.end()
 		l.stream.delay.Store(int64(delay))
 		l.datagrams.delay.Store(int64(delay))
-		v := &voter{result: func(g Led) Result { return Result{Verdict: Agreed, Term: g.Term} }}
+		v := &voter{result: func(g GroupTerm) Result { return Result{Verdict: Agreed, Term: g.Term} }}
 		l.sender.o.Dial = func(context.Context, string, string) (Conn, error) {
 			number := l.dials.Add(1)
 			on := func(path *link) Conn {
@@ -183,7 +183,7 @@ func TestUntriedDatagramsDoNotCountAsBlocked(t *testing.T) {
 		l.sender.o.Dial = func(context.Context, string, string) (Conn, error) {
 			stream, theirs := newWires(new(atomic.Bool))
 			datagrams, _ := newWires(new(atomic.Bool))
-			return WithDatagrams(stream, datagrams), theirs.Send(AppendAnswer(nil, Answer{Seq: callsOffered}))
+			return WithDatagrams(stream, datagrams), theirs.Send(appendAnswer(nil, Answer{Seq: callsOffered}))
 		}
 		l.sender.Warm("b", "b")
 		time.Sleep(pace)

@@ -46,7 +46,7 @@ func (s *Sender) Datagrams(node string) (sent, answered uint64) {
 // RequireStreamsFor names the groups that send no beats or calls to a node whose stream is silent, from a
 // term on. A leader that must hand over cannot do so without TCP, and its datagrams would keep the others
 // from electing a successor. Call it about once a second.
-func (s *Sender) RequireStreamsFor(groups []Led) {
+func (s *Sender) RequireStreamsFor(groups []GroupTerm) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.needTCP = groups
@@ -56,8 +56,8 @@ func (s *Sender) RequireStreamsFor(groups []Led) {
 }
 
 // withheldLocked reports whether RequireStreamsFor keeps a group's messages from a node.
-func (s *Sender) withheldLocked(p *pair, group Led, now time.Duration) bool {
-	named := func(l Led) bool { return l.Group == group.Group && l.Term <= group.Term }
+func (s *Sender) withheldLocked(p *pair, group GroupTerm, now time.Duration) bool {
+	named := func(l GroupTerm) bool { return l.Group == group.Group && l.Term <= group.Term }
 	return slices.ContainsFunc(s.needTCP, named) && p.paths.stream.silentFor(s.patience(), now)
 }
 

@@ -7,31 +7,31 @@ import (
 
 // A Replier replies to beats. It is not safe for concurrent use.
 type Replier struct {
-	in  Beat
+	in  Batch
 	out Answer
 	b   []byte
 }
 
 // Reply returns the reply to the beat m, which is valid until the next call. It calls answer for
 // each group in turn. An error means that m is malformed.
-func (r *Replier) Reply(m []byte, answer func(Led) Result) ([]byte, error) {
-	if err := ParseBeat(m, &r.in); err != nil {
+func (r *Replier) Reply(m []byte, answer func(GroupTerm) Result) ([]byte, error) {
+	if err := parseBatch(m, &r.in); err != nil {
 		return nil, err
 	}
 	r.out.Seq, r.out.Results = r.in.Seq, r.out.Results[:0]
 	for _, g := range r.in.Groups {
 		r.out.Results = append(r.out.Results, answer(g))
 	}
-	r.b = AppendAnswer(r.b[:0], r.out)
+	r.b = appendAnswer(r.b[:0], r.out)
 	return r.b, nil
 }
 
 // Serve replies to the beats on a connection until the connection ends. On a connection from
 // WithDatagrams it calls answer concurrently, and replies on the path that a beat took.
-func Serve(conn Conn, answer func(Led) Result) error { return serve(conn, answer, nil) }
+func Serve(conn Conn, answer func(GroupTerm) Result) error { return serve(conn, answer, nil) }
 
 // serve is Serve. calls may be nil.
-func serve(conn Conn, answer func(Led) Result, calls *callServer) error {
+func serve(conn Conn, answer func(GroupTerm) Result, calls *callServer) error {
 	d, ok := conn.(*dual)
 	if !ok {
 		return servePath(conn, answer, calls)
@@ -45,7 +45,7 @@ func serve(conn Conn, answer func(Led) Result, calls *callServer) error {
 	return cause
 }
 
-func servePath(conn Conn, answer func(Led) Result, calls *callServer) error {
+func servePath(conn Conn, answer func(GroupTerm) Result, calls *callServer) error {
 	var r Replier
 	var last, reply []byte
 	for {

@@ -15,12 +15,12 @@ func (b *backlog) Receive() ([]byte, error) {
 	}
 	seq := b.beats[0]
 	b.beats = b.beats[1:]
-	return AppendBeat(nil, Beat{Seq: seq, Groups: []Led{{"g", 1}}}), nil
+	return AppendBatch(nil, Batch{Seq: seq, Groups: []GroupTerm{{"g", 1}}}), nil
 }
 
 func (b *backlog) Send(reply []byte) error {
 	var a Answer
-	err := ParseAnswer(reply, &a)
+	err := parseAnswer(reply, &a)
 	b.replies = append(b.replies, a.Seq)
 	return err
 }
@@ -30,7 +30,7 @@ func (*backlog) Close() error { return nil }
 func TestRepeatedBeatIsAnsweredWithoutAskingTheGroups(t *testing.T) {
 	beats := []uint64{1, 1, 1, 2, 2}
 	conn, asked := &backlog{beats: beats}, 0
-	err := Serve(conn, func(Led) Result { asked++; return Result{} })
+	err := Serve(conn, func(GroupTerm) Result { asked++; return Result{} })
 	if err != io.EOF || asked != 2 || !slices.Equal(conn.replies, beats) {
 		t.Errorf("replies %v after %d questions to the group: %v", conn.replies, asked, err)
 	}

@@ -9,7 +9,7 @@ func (s *Sender) read(p *pair, conn, path Conn, on via) {
 			break
 		}
 		if !isKind(b, kindReply) {
-			err = ParseAnswer(b, &in)
+			err = parseAnswer(b, &in)
 		} else if reply, bad := parseCall(b); bad == nil {
 			s.called(p, conn, on, reply)
 			continue
@@ -88,7 +88,7 @@ func (s *Sender) answered(p *pair, conn Conn, on via, in Answer) bool {
 		}
 		err := sources[i].Answered(p.node, g.Term, m.at, m.marks[i], r)
 		if r.Verdict == Unheard {
-			err = ErrOrdinary
+			err = ErrSendAlone
 		}
 		s.mu.Lock()
 		if l := p.groups[g.Group]; l != nil && l.term == g.Term {

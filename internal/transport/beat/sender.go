@@ -11,10 +11,10 @@ import (
 )
 
 var (
-	// ErrOrdinary means that the caller must send an ordinary heartbeat. The node may not support
+	// ErrSendAlone means that the caller must send an ordinary heartbeat. The node may not support
 	// beats, or may not have accepted the leader yet. There may be no connection, and the sender
 	// never waits for one. Or the last beat is unanswered, which may be the connection's fault.
-	ErrOrdinary = errors.New("an ordinary heartbeat is required")
+	ErrSendAlone = errors.New("an ordinary heartbeat is required")
 	// ErrNotLed means that this node no longer leads the group in that term.
 	ErrNotLed = errors.New("this node no longer leads the group in that term")
 	// ErrClosed means that the sender is closed.
@@ -104,7 +104,7 @@ type Sender struct {
 	last    time.Duration // the last tick
 	sources map[string]Source
 	pairs   map[string]*pair // by node
-	needTCP []Led            // see RequireStreamsFor
+	needTCP []GroupTerm      // see RequireStreamsFor
 	asleep  bool             // no beat is scheduled
 	readers sync.WaitGroup   // goroutines that dial and read
 }
@@ -212,7 +212,7 @@ type outcome struct {
 type sent struct {
 	seq    uint64
 	at     time.Duration
-	groups []Led
+	groups []GroupTerm
 	marks  []uint64
 }
 
@@ -231,14 +231,14 @@ func (s *Sender) Exchange(group, node, address string, term uint64) (Result, err
 	}
 	now := s.o.Now()
 	p := s.pairLocked(node, address)
-	if now < p.ordinary || s.withheldLocked(p, Led{group, term}, now) {
+	if now < p.ordinary || s.withheldLocked(p, GroupTerm{group, term}, now) {
 		s.mu.Unlock()
-		return Result{}, ErrOrdinary
+		return Result{}, ErrSendAlone
 	}
 	if p.conn == nil {
 		s.dialLocked(p, now)
 		s.mu.Unlock()
-		return Result{}, ErrOrdinary
+		return Result{}, ErrSendAlone
 	}
 	l := p.groups[group]
 	if l == nil {
@@ -386,7 +386,7 @@ func (s *Sender) setTimerLocked() {
 
 // beatLocked sends a beat to a node, if any group is listed for it.
 func (s *Sender) beatLocked(p *pair, now time.Duration) {
-	groups := make([]Led, 0, fewGroups)
+	groups := make([]GroupTerm, 0, fewGroups)
 	for name, l := range p.groups {
 		source := s.sources[name]
 		switch {
@@ -395,14 +395,14 @@ func (s *Sender) beatLocked(p *pair, now time.Duration) {
 		case source == nil || !source.Leads(l.term):
 			l.answer(outcome{err: ErrNotLed})
 			delete(p.groups, name)
-		case s.withheldLocked(p, Led{name, l.term}, now):
-			l.answer(outcome{err: ErrOrdinary})
+		case s.withheldLocked(p, GroupTerm{name, l.term}, now):
+			l.answer(outcome{err: ErrSendAlone})
 			delete(p.groups, name)
 		case len(groups) < MaxGroups:
 			if len(l.waiters) > 0 {
 				l.asked = now // a waiting group counts as asking
 			}
-			groups = append(groups, Led{name, l.term})
+			groups = append(groups, GroupTerm{name, l.term})
 		}
 	}
 	if len(groups) == 0 {
@@ -411,14 +411,14 @@ func (s *Sender) beatLocked(p *pair, now time.Duration) {
 	if n := len(p.outstanding); n > 0 {
 		// An ordinary heartbeat can hang in TCP, and the group's beats would then stop.
 		if n > 1 || !p.paths.datagramsWork(now, s.interval()) {
-			p.answer(ErrOrdinary)
+			p.answer(ErrSendAlone)
 		}
 		if now-p.outstanding[0].at > s.patience() {
 			s.replaceLocked(p, now)
 		}
 	}
 	if p.conn == nil {
-		p.answer(ErrOrdinary)
+		p.answer(ErrSendAlone)
 		s.dialLocked(p, now)
 		return
 	}
@@ -433,13 +433,13 @@ func (s *Sender) beatLocked(p *pair, now time.Duration) {
 
 // sendLocked sends a beat for groups on the open connection. now was read before the call, so it is
 // before the first send.
-func (s *Sender) sendLocked(p *pair, groups []Led, now time.Duration) {
+func (s *Sender) sendLocked(p *pair, groups []GroupTerm, now time.Duration) {
 	marks := make([]uint64, 0, fewGroups)
 	for _, g := range groups {
 		marks = append(marks, s.sources[g.Group].Mark(p.node))
 	}
 	m := sent{seq: p.newest.seq + 1, at: now, groups: shareOrClone(p.newest.groups, groups), marks: shareOrClone(p.newest.marks, marks)}
-	p.newest, p.message = m, AppendBeat(nil, Beat{Seq: m.seq, Groups: m.groups})
+	p.newest, p.message = m, AppendBatch(nil, Batch{Seq: m.seq, Groups: m.groups})
 	if len(p.outstanding) >= maxOutstanding {
 		p.outstanding = slices.Delete(p.outstanding, 1, 2) // the first says since when the node is silent
 	}

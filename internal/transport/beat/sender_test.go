@@ -209,7 +209,7 @@ func TestSenderReconnectsToANodeThatDoesNotReply(t *testing.T) {
 		l.sender.Follow("g", g)
 		v.silent = true
 		began := l.now()
-		if _, err := l.sender.Exchange("g", "b", "b", 3); !errors.Is(err, ErrOrdinary) {
+		if _, err := l.sender.Exchange("g", "b", "b", 3); !errors.Is(err, ErrSendAlone) {
 			t.Error(err) // it may be the connection's fault
 		}
 		if took := l.now() - began; took > 2*pace {
@@ -232,7 +232,7 @@ func TestSenderReconnectsToANodeThatDoesNotReply(t *testing.T) {
 		}
 		// An answer that still comes on the old one says nothing.
 		g.took()
-		v.conns[0].in <- AppendAnswer(nil, Answer{Seq: 1, Results: []Result{{}}})
+		v.conns[0].in <- appendAnswer(nil, Answer{Seq: 1, Results: []Result{{}}})
 		synctest.Wait()
 		if e := g.took(); len(e) > 0 {
 			t.Errorf("evidence %+v", e)
@@ -320,14 +320,14 @@ func TestVoterResultsReachTheLeader(t *testing.T) {
 		l.sender.Follow("g", g)
 		ask := func(r Result) (Result, error) {
 			v.mu.Lock()
-			v.result = func(Led) Result { return r }
+			v.result = func(GroupTerm) Result { return r }
 			v.mu.Unlock()
 			return l.sender.Exchange("g", "b", "b", 3)
 		}
 		if r, err := ask(Result{Verdict: Refused, Term: 8}); err != nil || r.Term != 8 || r.Verdict != Refused {
 			t.Errorf("refused: %+v, %v", r, err)
 		}
-		if _, err := ask(Result{Verdict: Unheard}); !errors.Is(err, ErrOrdinary) {
+		if _, err := ask(Result{Verdict: Unheard}); !errors.Is(err, ErrSendAlone) {
 			t.Errorf("unheard: %v", err)
 		}
 		if _, err := ask(Result{Verdict: Failed, Why: "no disk"}); err == nil || err.Error() != "no disk" {
@@ -349,7 +349,7 @@ func TestSenderFallsBackForAVersionWithoutBeats(t *testing.T) {
 		synctest.Wait()
 		began := l.now()
 		for l.now()-began < ordinaryFor {
-			if _, err := l.sender.Exchange("g", "b", "b", 3); !errors.Is(err, ErrOrdinary) {
+			if _, err := l.sender.Exchange("g", "b", "b", 3); !errors.Is(err, ErrSendAlone) {
 				t.Error(err)
 			}
 			time.Sleep(pace)
@@ -494,13 +494,13 @@ func TestAcknowledgedBeatsDoNotWakeRaft(t *testing.T) {
 			defer v.mu.Unlock()
 			v.silent = true
 		})
-		if took, err := ask(); !errors.Is(err, ErrOrdinary) || took > 6*pace {
+		if took, err := ask(); !errors.Is(err, ErrSendAlone) || took > 6*pace {
 			t.Errorf("without an answer it slept for %v, %v", took, err)
 		}
 		time.AfterFunc(3*pace+pace/2, func() {
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			v.result = func(Led) Result { return Result{Verdict: Refused, Term: 8} }
+			v.result = func(GroupTerm) Result { return Result{Verdict: Refused, Term: 8} }
 		})
 		v.mu.Lock()
 		v.silent = false

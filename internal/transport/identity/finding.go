@@ -5,18 +5,18 @@ type FindingKind string
 
 // Kinds of findings.
 const (
-	// FindingTwo means that two processes hold the identity at the same time.
-	FindingTwo FindingKind = "two_holders"
+	// FindingCloned means that two processes hold the identity at the same time.
+	FindingCloned FindingKind = "two_holders"
 	// FindingMoved means that the identity was moved from this machine to another one.
 	FindingMoved FindingKind = "moved"
-	// FindingBack means that the node's disk has less than the node had acknowledged.
-	FindingBack FindingKind = "rolled_back"
+	// FindingRolledBack means that the node's disk has less than the node had acknowledged.
+	FindingRolledBack FindingKind = "rolled_back"
 	// FindingDiverged means that the node's replicated state differs from another node's at the
 	// same version.
 	FindingDiverged FindingKind = "diverged"
-	// FindingSucceeded means that the cluster was recovered without the node and is in a later
+	// FindingSuperseded means that the cluster was recovered without the node and is in a later
 	// epoch.
-	FindingSucceeded FindingKind = "succeeded"
+	FindingSuperseded FindingKind = "succeeded"
 )
 
 // A Finding is a problem of a node that only its peers can detect. Every kind except

@@ -34,7 +34,7 @@ func (p Positions) Lacks(acknowledged Positions) bool {
 }
 
 // AcknowledgedIn is Acknowledged for ownership groups.
-func (h *Holders) AcknowledgedIn(id, boot string, p Positions) {
+func (h *Incarnations) AcknowledgedIn(id, boot string, p Positions) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	v := h.ids[id]
@@ -50,7 +50,7 @@ func (h *Holders) AcknowledgedIn(id, boot string, p Positions) {
 }
 
 // Before returns what the runs that boot has replaced acknowledged in ownership groups.
-func (h *Holders) Before(id, boot string) Positions {
+func (h *Incarnations) Before(id, boot string) Positions {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if v := h.ids[id]; v != nil {
@@ -70,31 +70,31 @@ func (v *identity) before(r *holding) (p Positions) {
 	return p
 }
 
-// GroupPasts is Pasts for ownership groups. It forgets the groups that no longer exist.
-func (h *Holders) GroupPasts(exists func(group string) bool) map[string]GroupPast {
+// GroupProgress is Progress for ownership groups. It forgets the groups that no longer exist.
+func (h *Incarnations) GroupProgress(exists func(group string) bool) map[string]GroupProgress {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	out := make(map[string]GroupPast)
+	out := make(map[string]GroupProgress)
 	for id, v := range h.ids {
 		for _, r := range v.runs {
 			maps.DeleteFunc(r.groups, func(group string, _ Position) bool { return !exists(group) })
 		}
 		if r := v.find(v.newest()); r != nil && id != h.self {
 			if p := v.before(r).raise(r.groups); len(p) > 0 {
-				out[id] = GroupPast{r.Boot, p}
+				out[id] = GroupProgress{r.Boot, p}
 			}
 		}
 	}
 	return out
 }
 
-// A GroupPast is the progress of a node in ownership groups, up to and including one run.
-type GroupPast struct {
+// A GroupProgress is the progress of a node in ownership groups, up to and including one run.
+type GroupProgress struct {
 	Boot         string    `json:"boot"`
 	Acknowledged Positions `json:"acknowledged"`
 }
 
 // Equal reports whether p and q are the same.
-func (p GroupPast) Equal(q GroupPast) bool {
+func (p GroupProgress) Equal(q GroupProgress) bool {
 	return p.Boot == q.Boot && maps.Equal(p.Acknowledged, q.Acknowledged)
 }

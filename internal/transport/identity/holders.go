@@ -11,7 +11,7 @@ import (
 
 // A HolderNote is the information that nodes exchange about one run of an identity.
 type HolderNote struct {
-	Run
+	Incarnation
 	// After lists the boot IDs that were already known when this run last proved to be alive.
 	After []string `json:"after,omitempty"`
 	// Acknowledged is the known progress of this run. Prior is the progress of earlier runs that
@@ -34,14 +34,14 @@ const (
 	maxIdentities = 256
 )
 
-// Holders tracks which processes hold the members' identities.
+// Incarnations tracks which processes hold the members' identities.
 //
 // It detects duplicates by order. Process B is "after" process A if B completes a handshake that
 // began when A was already known; B was then alive after A started. If B replaced A on one machine,
 // only B can be after A. If each is after the other, both run at the same time.
-type Holders struct {
+type Incarnations struct {
 	self string
-	Run  Run
+	Run  Incarnation
 	now  func() time.Duration
 	// news is called, without the lock, when the tracked information has changed.
 	news func()
@@ -57,7 +57,7 @@ type identity struct {
 }
 
 type holding struct {
-	Run
+	Incarnation
 	since time.Duration
 	after map[string]bool
 	// acked is the run's known progress: votes that it cast and committed entries that it
@@ -71,15 +71,15 @@ type holding struct {
 	addresses []string
 }
 
-// New returns a Holders for the node self, whose current process is run. now is a monotonic
+// New returns the Incarnations for the node self, whose current process is run. now is a monotonic
 // clock, and news is called after each change.
-func New(self string, run Run, now func() time.Duration, news func()) *Holders {
-	h := &Holders{self: self, Run: run, now: now, news: news, ids: make(map[string]*identity)}
-	h.ids[self] = &identity{claim: run.Claim, runs: []*holding{{Run: run, since: now(), after: make(map[string]bool)}}}
+func New(self string, run Incarnation, now func() time.Duration, news func()) *Incarnations {
+	h := &Incarnations{self: self, Run: run, now: now, news: news, ids: make(map[string]*identity)}
+	h.ids[self] = &identity{claim: run.Generation, runs: []*holding{{Incarnation: run, since: now(), after: make(map[string]bool)}}}
 	return h
 }
 
-func (h *Holders) of(id string) *identity {
+func (h *Incarnations) of(id string) *identity {
 	v := h.ids[id]
 	if v == nil {
 		v = &identity{}
@@ -107,7 +107,7 @@ func (v *identity) past(r *holding) bool {
 // newest returns the boot ID of the last known run that has not been replaced.
 func (v *identity) newest() (boot string) {
 	for _, r := range v.runs {
-		if !v.past(r) && r.Claim == v.claim {
+		if !v.past(r) && r.Generation == v.claim {
 			boot = r.Boot
 		}
 	}
@@ -130,7 +130,7 @@ func (v *identity) only() (boot string) {
 }
 
 // add starts to track a new run.
-func (v *identity) add(run Run, now time.Duration) *holding {
+func (v *identity) add(run Incarnation, now time.Duration) *holding {
 	if len(v.runs) >= maxRuns {
 		i := slices.IndexFunc(v.runs, v.past)
 		if i < 0 {
@@ -145,9 +145,9 @@ func (v *identity) add(run Run, now time.Duration) *holding {
 		}
 		v.runs = slices.Delete(v.runs, i, i+1)
 	}
-	r := &holding{Run: run, since: now, after: make(map[string]bool)}
+	r := &holding{Incarnation: run, since: now, after: make(map[string]bool)}
 	v.runs = append(v.runs, r)
-	v.claim = max(v.claim, run.Claim)
+	v.claim = max(v.claim, run.Generation)
 	return r
 }
 
@@ -156,7 +156,7 @@ func (v *identity) add(run Run, now time.Duration) *holding {
 // the next note would add again, in an endless cycle.
 func (v *identity) staysForgotten(n HolderNote) (past bool) {
 	concurrent := func(r *holding) bool { return r.after[n.Boot] && slices.Contains(n.After, r.Boot) }
-	if len(v.runs) < maxRuns || n.Claim > v.claim || slices.ContainsFunc(v.runs, concurrent) {
+	if len(v.runs) < maxRuns || n.Generation > v.claim || slices.ContainsFunc(v.runs, concurrent) {
 		return false
 	}
 	for _, r := range v.runs {
@@ -190,8 +190,8 @@ func (v *identity) judge() {
 	for i, a := range v.runs {
 		for _, b := range v.runs[i+1:] {
 			// If the claims differ, the operator has chosen the run with the higher claim.
-			if a.Claim == b.Claim && a.after[b.Boot] && b.after[a.Boot] {
-				v.two = max(v.two, a.Claim+1)
+			if a.Generation == b.Generation && a.after[b.Boot] && b.after[a.Boot] {
+				v.two = max(v.two, a.Generation+1)
 			}
 		}
 	}
@@ -211,7 +211,7 @@ func (v *identity) state() string {
 // Met records a completed handshake with a node. The handshake started at begun, and address is the
 // dialled address or "". Met returns the boot IDs of the node's other runs. The caller must close
 // their connections, so that any run that is still alive reconnects and proves it.
-func (h *Holders) Met(id string, run Run, begun time.Duration, address string) (others []string) {
+func (h *Incarnations) Met(id string, run Incarnation, begun time.Duration, address string) (others []string) {
 	h.mu.Lock()
 	v := h.of(id)
 	before := v.state()
@@ -243,7 +243,7 @@ func (h *Holders) Met(id string, run Run, begun time.Duration, address string) (
 }
 
 // selfAliveLocked records that this process is alive after every other known run of its identity.
-func (h *Holders) selfAliveLocked() {
+func (h *Incarnations) selfAliveLocked() {
 	v := h.ids[h.self]
 	mine := v.find(h.Run.Boot)
 	if mine == nil {
@@ -258,7 +258,7 @@ func (h *Holders) selfAliveLocked() {
 
 // Learn merges the notes of another node. It returns, by node ID, the boot IDs whose connections
 // the caller must close.
-func (h *Holders) Learn(notes map[string]IdentityNote, member func(id string) bool) (others map[string][]string) {
+func (h *Incarnations) Learn(notes map[string]IdentityNote, member func(id string) bool) (others map[string][]string) {
 	others = make(map[string][]string)
 	h.mu.Lock()
 	now, changed := h.now(), false
@@ -271,7 +271,7 @@ func (h *Holders) Learn(notes map[string]IdentityNote, member func(id string) bo
 		before := v.state()
 		var fresh []*holding
 		for k, n := range note.Runs {
-			if k >= maxRuns || !bootText.MatchString(n.Boot) || n.Claim > MaxTerm || len(n.After) > maxRuns {
+			if k >= maxRuns || !bootText.MatchString(n.Boot) || n.Generation > MaxTerm || len(n.After) > maxRuns {
 				continue
 			}
 			r := v.find(n.Boot)
@@ -279,7 +279,7 @@ func (h *Holders) Learn(notes map[string]IdentityNote, member func(id string) bo
 				continue
 			}
 			if r == nil {
-				r = v.add(n.Run, now)
+				r = v.add(n.Incarnation, now)
 				fresh = append(fresh, r)
 			}
 			if n.Acknowledged.Sane() && n.Prior.Sane() {
@@ -319,7 +319,7 @@ func (h *Holders) Learn(notes map[string]IdentityNote, member func(id string) bo
 //
 // An empty boot means the current run. If the current run is not known, nothing is recorded:
 // crediting an earlier run with the current run's progress would make the node look rolled back.
-func (h *Holders) Acknowledged(id, boot string, p Position) {
+func (h *Incarnations) Acknowledged(id, boot string, p Position) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	v := h.ids[id]
@@ -335,7 +335,7 @@ func (h *Holders) Acknowledged(id, boot string, p Position) {
 }
 
 // Lost records that the current run of a node has less than it had acknowledged.
-func (h *Holders) Lost(id string) {
+func (h *Incarnations) Lost(id string) {
 	h.mu.Lock()
 	news := false
 	if v := h.ids[id]; v != nil {
@@ -351,22 +351,22 @@ func (h *Holders) Lost(id string) {
 }
 
 // Remember restores what was known about a node before this process started.
-func (h *Holders) Remember(id string, p Past) {
+func (h *Incarnations) Remember(id string, p Progress) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if v := h.of(id); bootText.MatchString(p.Boot) && v.find(p.Boot) == nil {
-		v.add(p.Run, h.now()).acked = p.Acknowledged
+		v.add(p.Incarnation, h.now()).acked = p.Acknowledged
 	}
 }
 
-// Pasts returns the progress of each other node, for storing on disk.
-func (h *Holders) Pasts() map[string]Past {
+// Progress returns the progress of each other node, for storing on disk.
+func (h *Incarnations) Progress() map[string]Progress {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	out := make(map[string]Past)
+	out := make(map[string]Progress)
 	for id, v := range h.ids {
 		if r := v.find(v.newest()); r != nil && id != h.self {
-			p := Past{r.Run, r.acked.or(r.prior)}
+			p := Progress{r.Incarnation, r.acked.or(r.prior)}
 			for _, o := range v.runs {
 				if r.follows(o) {
 					p.Acknowledged = p.Acknowledged.or(o.acked).or(o.prior)
@@ -378,8 +378,8 @@ func (h *Holders) Pasts() map[string]Past {
 	return out
 }
 
-// Claimed records a claim from the replicated state.
-func (h *Holders) Claimed(id string, claim uint64) {
+// SawGeneration records a claim from the replicated state.
+func (h *Incarnations) SawGeneration(id string, claim uint64) {
 	h.mu.Lock()
 	v := h.of(id)
 	changed := claim > v.claim
@@ -390,8 +390,8 @@ func (h *Holders) Claimed(id string, claim uint64) {
 	}
 }
 
-// Claim returns the highest known claim of an identity.
-func (h *Holders) Claim(id string) uint64 {
+// Generation returns the highest known claim of an identity.
+func (h *Incarnations) Generation(id string) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if v := h.ids[id]; v != nil {
@@ -400,9 +400,9 @@ func (h *Holders) Claim(id string) uint64 {
 	return 0
 }
 
-// Barred returns why a process is fenced out of Raft, or nil if it is not. An empty boot means the
+// FencedOut returns why a process is fenced out of Raft, or nil if it is not. An empty boot means the
 // node's current process.
-func (h *Holders) Barred(id, boot string) *Finding {
+func (h *Incarnations) FencedOut(id, boot string) *Finding {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	v := h.ids[id]
@@ -417,35 +417,35 @@ const (
 	hintBack    = `stop its daemon, clear its data directory, and paste there the line that a member prints for: raftvip token create --replace`
 )
 
-func (h *Holders) barredLocked(id string, v *identity, boot string) *Finding {
+func (h *Incarnations) barredLocked(id string, v *identity, boot string) *Finding {
 	if boot == "" {
 		boot = v.newest()
 	}
 	r := v.find(boot)
-	if r != nil && v.two <= v.claim && r.Claim >= v.claim {
+	if r != nil && v.two <= v.claim && r.Generation >= v.claim {
 		if acked, missing := v.missing(r); missing {
 			if !r.Start.behind(acked) {
-				return &Finding{Node: id, Kind: FindingBack, Text: "its disk was rolled back: it lacks votes or log entries that the node had acknowledged", Hint: hintBack}
+				return &Finding{Node: id, Kind: FindingRolledBack, Text: "its disk was rolled back: it lacks votes or log entries that the node had acknowledged", Hint: hintBack}
 			}
-			return &Finding{Node: id, Kind: FindingBack, Text: fmt.Sprintf("its disk was rolled back: the disk ends at entry %d and term %d, but the node had acknowledged entry %d and term %d",
+			return &Finding{Node: id, Kind: FindingRolledBack, Text: fmt.Sprintf("its disk was rolled back: the disk ends at entry %d and term %d, but the node had acknowledged entry %d and term %d",
 				r.Start.Index, r.Start.Term, acked.Index, acked.Term), Hint: hintBack}
 		}
 	}
 	switch {
 	case v.two > v.claim:
-		return &Finding{Node: id, Kind: FindingTwo, Text: "two processes hold its identity at the same time: its data directory or its machine was copied", Hint: hintHolders}
+		return &Finding{Node: id, Kind: FindingCloned, Text: "two processes hold its identity at the same time: its data directory or its machine was copied", Hint: hintHolders}
 	case r == nil:
 		return nil
-	case r.Claim < v.claim:
+	case r.Generation < v.claim:
 		return &Finding{Node: id, Kind: FindingMoved, Text: "its identity was moved to another machine", Hint: "stop this daemon and clear its data directory; if the identity belongs here, run \"raftvip node move-here\""}
 	case boot != "" && v.past(r):
-		return &Finding{Node: id, Kind: FindingTwo, Text: "a later process holds its identity", Hint: hintHolders}
+		return &Finding{Node: id, Kind: FindingCloned, Text: "a later process holds its identity", Hint: hintHolders}
 	}
 	return nil
 }
 
 // Findings returns the current problems, sorted by node ID.
-func (h *Holders) Findings() []Finding {
+func (h *Incarnations) Findings() []Finding {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var out []Finding
@@ -465,14 +465,14 @@ func (h *Holders) Findings() []Finding {
 }
 
 // Notes returns the information that this node sends to other nodes.
-func (h *Holders) Notes() map[string]IdentityNote {
+func (h *Incarnations) Notes() map[string]IdentityNote {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	out := make(map[string]IdentityNote, len(h.ids))
 	for id, v := range h.ids {
 		var note IdentityNote
 		for _, r := range v.runs {
-			n := HolderNote{Run: r.Run, Acknowledged: r.acked, Prior: r.prior, Back: r.back}
+			n := HolderNote{Incarnation: r.Incarnation, Acknowledged: r.acked, Prior: r.prior, Back: r.back}
 			for _, o := range v.runs { // runs that are no longer tracked are left out
 				if r.after[o.Boot] {
 					n.After = append(n.After, o.Boot)
@@ -487,7 +487,7 @@ func (h *Holders) Notes() map[string]IdentityNote {
 
 // Unsettled returns, by node ID, the addresses of runs that may still be alive next to another run
 // of the same node.
-func (h *Holders) Unsettled() map[string][]string {
+func (h *Incarnations) Unsettled() map[string][]string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	out := make(map[string][]string)
@@ -507,7 +507,7 @@ func (h *Holders) Unsettled() map[string][]string {
 }
 
 // KeepOnly forgets the nodes that are not members.
-func (h *Holders) KeepOnly(member func(id string) bool) {
+func (h *Incarnations) KeepOnly(member func(id string) bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	maps.DeleteFunc(h.ids, func(id string, _ *identity) bool {

@@ -17,9 +17,9 @@ func TestRestartsAreDistinguishedFromClones(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 7))
 		var now time.Duration
 		clock := func() time.Duration { now++; return now }
-		peers := make([]*Holders, 3)
+		peers := make([]*Incarnations, 3)
 		for i := range peers {
-			peers[i] = New(fmt.Sprintf("p%d", i), Run{Boot: NewBoot()}, clock, func() {})
+			peers[i] = New(fmt.Sprintf("p%d", i), Incarnation{Boot: NewBoot()}, clock, func() {})
 		}
 		everyone := func(string) bool { return true }
 		tell := func() {
@@ -34,16 +34,16 @@ func TestRestartsAreDistinguishedFromClones(t *testing.T) {
 		// A handshake begins, and that it is complete is noticed after something else has
 		// happened: the process may be gone by then, and its successor known.
 		type handshake struct {
-			at    *Holders
-			run   Run
+			at    *Incarnations
+			run   Incarnation
 			begun time.Duration
 		}
-		live := []Run{{Boot: NewBoot()}}
+		live := []Incarnation{{Boot: NewBoot()}}
 		var pending []handshake
 		begin := func() {
 			pending = append(pending, handshake{peers[rng.IntN(3)], live[rng.IntN(len(live))], clock()})
 		}
-		connected := make(map[*Holders]Run)
+		connected := make(map[*Incarnations]Incarnation)
 		finish := func() {
 			if len(pending) > 0 {
 				i := rng.IntN(len(pending))
@@ -69,7 +69,7 @@ func TestRestartsAreDistinguishedFromClones(t *testing.T) {
 				tell()
 			case 1:
 				if rng.IntN(3) == 0 {
-					live = []Run{{Boot: NewBoot(), Start: disk}} // restarted
+					live = []Incarnation{{Boot: NewBoot(), Start: disk}} // restarted
 				}
 			case 2, 3:
 				begin()
@@ -83,33 +83,33 @@ func TestRestartsAreDistinguishedFromClones(t *testing.T) {
 			for _, f := range p.Findings() {
 				t.Fatalf("seed %d: peer %d: %+v of runs that follow one another", seed, i, f)
 			}
-			if f := p.Barred("x", live[0].Boot); f != nil {
+			if f := p.FencedOut("x", live[0].Boot); f != nil {
 				t.Fatalf("seed %d: peer %d: %+v of the run that lives", seed, i, f)
 			}
 		}
-		live = append(live, Run{Boot: NewBoot(), Start: disk})
+		live = append(live, Incarnation{Boot: NewBoot(), Start: disk})
 		for range 200 {
 			begin()
 			finish()
 			tell()
 		}
 		for i, p := range peers {
-			if f := p.Barred("x", live[0].Boot); f == nil || f.Kind != FindingTwo {
+			if f := p.FencedOut("x", live[0].Boot); f == nil || f.Kind != FindingCloned {
 				t.Fatalf("seed %d: peer %d: two at once: %+v", seed, i, f)
 			}
-			if f := p.Barred("x", live[1].Boot); f == nil || f.Kind != FindingTwo {
+			if f := p.FencedOut("x", live[1].Boot); f == nil || f.Kind != FindingCloned {
 				t.Fatalf("seed %d: peer %d: the second of two: %+v", seed, i, f)
 			}
 		}
 		// The operator has decided: stopped all but one, and moved that one.
-		moved := Run{Boot: NewBoot(), Claim: 1, Start: disk}
+		moved := Incarnation{Boot: NewBoot(), Generation: 1, Start: disk}
 		peers[0].Met("x", moved, clock(), "")
 		peers[1].Learn(peers[0].Notes(), everyone)
 		for i, p := range peers[:2] {
-			if f := p.Barred("x", moved.Boot); f != nil {
+			if f := p.FencedOut("x", moved.Boot); f != nil {
 				t.Fatalf("seed %d: peer %d: moved here: %+v", seed, i, f)
 			}
-			if f := p.Barred("x", live[0].Boot); f == nil || f.Kind != FindingMoved {
+			if f := p.FencedOut("x", live[0].Boot); f == nil || f.Kind != FindingMoved {
 				t.Fatalf("seed %d: peer %d: the one before: %+v", seed, i, f)
 			}
 		}
@@ -118,15 +118,15 @@ func TestRestartsAreDistinguishedFromClones(t *testing.T) {
 
 func TestNodeDetectsItsOwnClone(t *testing.T) {
 	now := time.Hour
-	h := New("a", Run{Boot: NewBoot()}, func() time.Duration { now++; return now }, func() {})
-	h.Met("a", Run{Boot: NewBoot()}, now+1, "")
-	if f := h.Barred("a", h.Run.Boot); f == nil || f.Kind != FindingTwo {
+	h := New("a", Incarnation{Boot: NewBoot()}, func() time.Duration { now++; return now }, func() {})
+	h.Met("a", Incarnation{Boot: NewBoot()}, now+1, "")
+	if f := h.FencedOut("a", h.Run.Boot); f == nil || f.Kind != FindingCloned {
 		t.Errorf("a handshake with another process of this node: %+v", f)
 	}
 	// Another node has seen one that was there before this one: that is a restart.
-	h = New("a", Run{Boot: NewBoot()}, func() time.Duration { now++; return now }, func() {})
-	peer := New("b", Run{Boot: NewBoot()}, func() time.Duration { now++; return now }, func() {})
-	peer.Met("a", Run{Boot: NewBoot()}, now+1, "")
+	h = New("a", Incarnation{Boot: NewBoot()}, func() time.Duration { now++; return now }, func() {})
+	peer := New("b", Incarnation{Boot: NewBoot()}, func() time.Duration { now++; return now }, func() {})
+	peer.Met("a", Incarnation{Boot: NewBoot()}, now+1, "")
 	h.Learn(peer.Notes(), func(string) bool { return true })
 	now++
 	peer.Met("a", h.Run, now, "")
@@ -153,20 +153,20 @@ func TestRolledBackNodeIsFound(t *testing.T) {
 		{"entries are missing", Position{7, 99}, true},
 		{"a vote is missing", Position{6, 100}, true},
 	} {
-		h := New("b", Run{Boot: NewBoot()}, clock, func() {})
-		h.Met("a", Run{Boot: NewBoot()}, clock(), "")
+		h := New("b", Incarnation{Boot: NewBoot()}, clock, func() {})
+		h.Met("a", Incarnation{Boot: NewBoot()}, clock(), "")
 		h.Acknowledged("a", "", Position{Index: 100})
 		h.Acknowledged("a", "", Position{Term: 7})
-		run := Run{Boot: NewBoot(), Start: tt.start}
+		run := Incarnation{Boot: NewBoot(), Start: tt.start}
 		h.Met("a", run, clock(), "")
-		f := h.Barred("a", run.Boot)
-		if (f != nil) != tt.back || f != nil && f.Kind != FindingBack {
+		f := h.FencedOut("a", run.Boot)
+		if (f != nil) != tt.back || f != nil && f.Kind != FindingRolledBack {
 			t.Errorf("%s: %+v", tt.name, f)
 		}
 		// Those who did not know are told, the node itself first.
 		self := New("a", run, clock, func() {})
 		self.Learn(h.Notes(), func(string) bool { return true })
-		if f := self.Barred("a", run.Boot); (f != nil) != tt.back {
+		if f := self.FencedOut("a", run.Boot); (f != nil) != tt.back {
 			t.Errorf("%s: at the node itself: %+v", tt.name, f)
 		}
 	}
@@ -177,9 +177,9 @@ func TestAnswersCountOnlyForTheProcessThatGaveThem(t *testing.T) {
 	now := time.Hour
 	clock := func() time.Duration { now++; return now }
 	everyone := func(string) bool { return true }
-	peer := func() *Holders { return New("p", Run{Boot: NewBoot()}, clock, func() {}) }
-	before := Run{Boot: NewBoot(), Start: Position{6, 80}}
-	current := Run{Boot: NewBoot(), Start: Position{7, 100}}
+	peer := func() *Incarnations { return New("p", Incarnation{Boot: NewBoot()}, clock, func() {}) }
+	before := Incarnation{Boot: NewBoot(), Start: Position{6, 80}}
+	current := Incarnation{Boot: NewBoot(), Start: Position{7, 100}}
 	knows := peer()
 	knows.Met("a", before, clock(), "")
 	h := peer()
@@ -188,24 +188,24 @@ func TestAnswersCountOnlyForTheProcessThatGaveThem(t *testing.T) {
 	h.Acknowledged("a", "", Position{8, 120}) // an answer that was under way
 	h.Lost("a")
 	h.Met("a", current, clock(), "")
-	if f := h.Barred("a", current.Boot); f != nil {
+	if f := h.FencedOut("a", current.Boot); f != nil {
 		t.Errorf("it has all that it had: %+v", f)
 	}
 	// And what is known to be of the present one counts.
 	h.Acknowledged("a", "", Position{8, 130})
-	h.Met("a", Run{Boot: NewBoot(), Start: Position{8, 129}}, clock(), "")
-	if f := h.Barred("a", ""); f == nil || f.Kind != FindingBack {
+	h.Met("a", Incarnation{Boot: NewBoot(), Start: Position{8, 129}}, clock(), "")
+	if f := h.FencedOut("a", ""); f == nil || f.Kind != FindingRolledBack {
 		t.Errorf("it has lost an entry: %+v", f)
 	}
 }
 
 func TestProcessIncarnationRoundTripsAsText(t *testing.T) {
-	want := Run{Boot: NewBoot(), Claim: 3, Start: Position{4, 5}}
-	if got, ok := ParseRun(want.Text()); !ok || got != want {
+	want := Incarnation{Boot: NewBoot(), Generation: 3, Start: Position{4, 5}}
+	if got, ok := ParseIncarnation(want.Text()); !ok || got != want {
 		t.Errorf("got %+v", got)
 	}
 	for _, bad := range []string{"", "x", "0123456789abcdef", "0123456789abcdef.1.2", "0123456789ABCDEF.1.2.3", "0123456789abcdef.-1.2.3", "0123456789abcdef.1.2.3.4", "0123456789abcdef.1.2.99999999999999999999"} {
-		if _, ok := ParseRun(bad); ok {
+		if _, ok := ParseIncarnation(bad); ok {
 			t.Errorf("%q: read", bad)
 		}
 	}
@@ -214,12 +214,12 @@ func TestProcessIncarnationRoundTripsAsText(t *testing.T) {
 func FuzzLearn(f *testing.F) {
 	f.Add("a", "0123456789abcdef", uint64(1), "fedcba9876543210", uint64(7))
 	f.Fuzz(func(t *testing.T, id, boot string, claim uint64, after string, index uint64) {
-		h := New("a", Run{Boot: NewBoot()}, func() time.Duration { return time.Hour }, func() {})
-		note := map[string]IdentityNote{id: {Runs: []HolderNote{{Run: Run{Boot: boot, Claim: claim}, Acknowledged: Position{Index: index}, After: []string{after, boot}}}}}
+		h := New("a", Incarnation{Boot: NewBoot()}, func() time.Duration { return time.Hour }, func() {})
+		note := map[string]IdentityNote{id: {Runs: []HolderNote{{Incarnation: Incarnation{Boot: boot, Generation: claim}, Acknowledged: Position{Index: index}, After: []string{after, boot}}}}}
 		for range 3 {
 			h.Learn(note, func(string) bool { return true })
 			h.Findings()
-			h.Barred(id, boot)
+			h.FencedOut(id, boot)
 		}
 		for id, n := range h.Notes() {
 			if len(n.Runs) > maxRuns {
@@ -237,9 +237,9 @@ func TestGossipConvergesAfterManyRestarts(t *testing.T) {
 		var now time.Duration
 		clock := func() time.Duration { now++; return now }
 		news := false
-		peers := make([]*Holders, 4)
+		peers := make([]*Incarnations, 4)
 		for i := range peers {
-			peers[i] = New(fmt.Sprint("p", i), Run{Boot: NewBoot()}, clock, func() { news = true })
+			peers[i] = New(fmt.Sprint("p", i), Incarnation{Boot: NewBoot()}, clock, func() { news = true })
 		}
 		exchange := func() {
 			for round := 0; news; round++ {
@@ -258,7 +258,7 @@ func TestGossipConvergesAfterManyRestarts(t *testing.T) {
 		}
 		const restarts = 4 * maxRuns
 		for i := range uint64(restarts) {
-			run := Run{Boot: NewBoot(), Start: Position{1, i}}
+			run := Incarnation{Boot: NewBoot(), Start: Position{1, i}}
 			for _, p := range rng.Perm(len(peers))[rng.IntN(len(peers)):] {
 				peers[p].Met("x", run, clock(), "")
 				peers[p].Acknowledged("x", run.Boot, Position{1, i + 1})
@@ -270,9 +270,9 @@ func TestGossipConvergesAfterManyRestarts(t *testing.T) {
 		if f := peers[0].Findings(); len(f) > 0 {
 			t.Fatalf("seed %d: %v", seed, f)
 		}
-		back := Run{Boot: NewBoot(), Start: Position{1, restarts - 1}}
+		back := Incarnation{Boot: NewBoot(), Start: Position{1, restarts - 1}}
 		peers[0].Met("x", back, clock(), "")
-		if f := peers[0].Barred("x", back.Boot); f == nil || f.Kind != FindingBack {
+		if f := peers[0].FencedOut("x", back.Boot); f == nil || f.Kind != FindingRolledBack {
 			t.Fatalf("seed %d: a run that lacks an entry: %v", seed, f)
 		}
 	}

@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// A Run is a process incarnation: one process that holds a node's identity. The process puts its
-// Run into its own certificate, so peers see it on every connection.
-type Run struct {
+// An Incarnation is one process that holds a node's identity. The process puts its
+// Incarnation into its own certificate, so peers see it on every connection.
+type Incarnation struct {
 	// Boot is a random ID of the process. Only a copy of the process's memory has the same ID.
 	Boot string `json:"boot"`
-	// Claim counts how often an operator has moved the identity to another machine. A process with
+	// Generation counts how often an operator has moved the identity to another machine. A process with
 	// a lower claim than the highest known one no longer represents the node.
-	Claim uint64 `json:"claim,omitempty"`
+	Generation uint64 `json:"claim,omitempty"`
 	// Start is the position that the process found on its disk at start-up.
 	Start Position `json:"start"`
 }
@@ -52,29 +52,29 @@ var bootText = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
 // Text returns the form of r that is used in certificates. ParseRun parses it. Older versions of
 // raftvip send no Run, so their processes cannot be told apart.
-func (r Run) Text() string {
-	return fmt.Sprintf("%s.%d.%d.%d", r.Boot, r.Claim, r.Start.Term, r.Start.Index)
+func (r Incarnation) Text() string {
+	return fmt.Sprintf("%s.%d.%d.%d", r.Boot, r.Generation, r.Start.Term, r.Start.Index)
 }
 
-// ParseRun parses the result of Run.Text and reports whether the text is valid.
-func ParseRun(text string) (Run, bool) {
+// ParseIncarnation parses the result of Run.Text and reports whether the text is valid.
+func ParseIncarnation(text string) (Incarnation, bool) {
 	parts := strings.Split(text, ".")
 	if len(parts) != 4 || !bootText.MatchString(parts[0]) {
-		return Run{}, false
+		return Incarnation{}, false
 	}
 	var n [3]uint64
 	for i := range n {
 		v, err := strconv.ParseUint(parts[i+1], 10, 64)
 		if err != nil || v > MaxTerm {
-			return Run{}, false
+			return Incarnation{}, false
 		}
 		n[i] = v
 	}
-	return Run{Boot: parts[0], Claim: n[0], Start: Position{n[1], n[2]}}, true
+	return Incarnation{Boot: parts[0], Generation: n[0], Start: Position{n[1], n[2]}}, true
 }
 
-// A Past is the progress of one run of a node, as other nodes store it on disk.
-type Past struct {
-	Run
+// A Progress is the progress of one run of a node, as other nodes store it on disk.
+type Progress struct {
+	Incarnation
 	Acknowledged Position `json:"acknowledged"`
 }

@@ -75,9 +75,9 @@ func (p *Port) DialNode(ctx context.Context, proto, address, expect string) (net
 // noHost is the suffix of host names that never resolve (RFC 2606, 2).
 const noHost = ".invalid"
 
-// Nowhere returns a placeholder address for a node without a known one. Raft requires a distinct
+// PlaceholderAddress returns a placeholder address for a node without a known one. Raft requires a distinct
 // address for every server.
-func Nowhere(nodeID string) string { return net.JoinHostPort(nodeID+noHost, "1") }
+func PlaceholderAddress(nodeID string) string { return net.JoinHostPort(nodeID+noHost, "1") }
 
 var errNowhere = errors.New("no address of the node is known")
 

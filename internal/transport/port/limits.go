@@ -266,9 +266,9 @@ func (l *Limiter) Spend(source netip.Prefix, now time.Time) {
 
 type connKey struct{}
 
-// LeaveDoor frees the admission slot of the join connection that a request arrived on. Call it once
+// ReleaseSlot frees the admission slot of the join connection that a request arrived on. Call it once
 // the request is authenticated, so that it may take its time without being evicted.
-func LeaveDoor(ctx context.Context) {
+func ReleaseSlot(ctx context.Context) {
 	if c, ok := ctx.Value(connKey{}).(*Conn); ok {
 		c.slot.leave()
 	}
@@ -345,9 +345,9 @@ func (c *Conn) wait(bytes int) {
 	}
 }
 
-// Await applies the rate limit of a shared port to a node API request. Requests are short, but cost
+// Throttle applies the rate limit of a shared port to a node API request. Requests are short, but cost
 // more CPU time than their size suggests.
-func Await(ctx context.Context) {
+func Throttle(ctx context.Context) {
 	if c, ok := ctx.Value(connKey{}).(*Conn); ok {
 		c.wait(throttleRequest)
 	}

@@ -30,7 +30,7 @@ type (
 	PeerBootKey struct{}
 )
 
-// BootFromContext returns the incarnation (identity.Run.Boot) of the process that sent a request,
+// BootFromContext returns the incarnation (identity.Incarnation.Boot) of the process that sent a request,
 // or "".
 func BootFromContext(ctx context.Context) string {
 	boot, _ := ctx.Value(PeerBootKey{}).(string)
@@ -47,7 +47,7 @@ func PeerFromContext(ctx context.Context) string {
 func ConnContext(ctx context.Context, conn net.Conn) context.Context {
 	if t, ok := conn.(*Conn); ok {
 		ctx = context.WithValue(ctx, connKey{}, t)
-		if r, ok := identity.ParseRun(t.Run); ok && t.Peer != "" {
+		if r, ok := identity.ParseIncarnation(t.Run); ok && t.Peer != "" {
 			ctx = context.WithValue(ctx, PeerBootKey{}, r.Boot)
 		}
 		return context.WithValue(ctx, PeerIDKey{}, t.Peer)

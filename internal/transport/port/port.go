@@ -47,7 +47,7 @@ type Port struct {
 	// dials serializes the dials of ownership groups.
 	dials dialGates
 	// carriers are the members' inbound connections that carry streams.
-	carriers Newest
+	carriers ConnLimit
 
 	// Slots for handshakes in progress, from non-members and members, and for join connections.
 	strangers, members, joins *slotPool
@@ -96,11 +96,11 @@ func New(ln net.Listener, creds *pki.Credentials, log *slog.Logger, authorize fu
 		groups:     make(map[string]*StreamLayer),
 		sessions:   make(map[string]*session),
 		earlier:    make(map[string]time.Time),
-		carriers:   Newest{Max: maxSessions},
+		carriers:   ConnLimit{Max: maxSessions},
 		conns:      make(map[net.Conn]string),
 	}
 	p.DialTCP = p.dialWithPriority
-	if _, shared := ln.(*Branch); shared {
+	if _, shared := ln.(*ClusterListener); shared {
 		p.throttle, p.beatThrottle = newThrottle(), newThrottle()
 	}
 	return p

@@ -43,7 +43,7 @@ func (p *Port) prioritize(conn net.Conn, member bool) {
 // an ordinary handshake takes longer than a dial may.
 func (p *Port) prioritizeListener() {
 	ln := p.ln
-	if branch, ok := ln.(*Branch); ok {
+	if branch, ok := ln.(*ClusterListener); ok {
 		ln = branch.shared.ln
 	}
 	listener, ok := ln.(syscall.Conn)

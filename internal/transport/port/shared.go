@@ -48,7 +48,7 @@ type Shared struct {
 	refusals                   Refusals
 
 	mu       sync.Mutex
-	branches []*Branch
+	branches []*ClusterListener
 	wg       sync.WaitGroup
 }
 
@@ -64,8 +64,8 @@ func NewShared(ln net.Listener, log *slog.Logger) *Shared {
 	}
 }
 
-// A Branch is the net.Listener of one cluster on a shared port.
-type Branch struct {
+// A ClusterListener is the net.Listener of one cluster on a shared port.
+type ClusterListener struct {
 	*connQueue
 	shared   *Shared
 	names    func() []string
@@ -74,8 +74,8 @@ type Branch struct {
 
 // Listen returns a listener for one cluster's node. names are the cluster's TLS server names; see
 // pki.Authority.ServerNames.
-func (s *Shared) Listen(names []string) *Branch {
-	b := &Branch{connQueue: newConnQueue(s.ln.Addr()), shared: s, names: func() []string { return names }, isMember: func(netip.Addr) bool { return false }}
+func (s *Shared) Listen(names []string) *ClusterListener {
+	b := &ClusterListener{connQueue: newConnQueue(s.ln.Addr()), shared: s, names: func() []string { return names }, isMember: func(netip.Addr) bool { return false }}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.branches = append(s.branches, b)
@@ -84,7 +84,7 @@ func (s *Shared) Listen(names []string) *Branch {
 
 // Know sets the function that recognizes the addresses of the cluster's members. A client that
 // names no cluster is passed to the only cluster that has a member at its address.
-func (b *Branch) Know(isMember func(netip.Addr) bool) {
+func (b *ClusterListener) Know(isMember func(netip.Addr) bool) {
 	b.shared.mu.Lock()
 	defer b.shared.mu.Unlock()
 	b.isMember = isMember
@@ -92,16 +92,16 @@ func (b *Branch) Know(isMember func(netip.Addr) bool) {
 
 // FollowNames makes the branch get its server names from names, because they change with the
 // cluster secret.
-func (b *Branch) FollowNames(names func() []string) {
+func (b *ClusterListener) FollowNames(names func() []string) {
 	b.shared.mu.Lock()
 	defer b.shared.mu.Unlock()
 	b.names = names
 }
 
 // Close implements net.Listener.
-func (b *Branch) Close() error {
+func (b *ClusterListener) Close() error {
 	b.shared.mu.Lock()
-	b.shared.branches = slices.DeleteFunc(b.shared.branches, func(o *Branch) bool { return o == b })
+	b.shared.branches = slices.DeleteFunc(b.shared.branches, func(o *ClusterListener) bool { return o == b })
 	b.shared.mu.Unlock()
 	return b.connQueue.Close()
 }
@@ -146,7 +146,7 @@ func (s *Shared) admit(conn net.Conn, now time.Time) *slot {
 	return in.take(source, func() { conn.Close() })
 }
 
-func (s *Shared) withMemberAt(ip netip.Addr) []*Branch {
+func (s *Shared) withMemberAt(ip netip.Addr) []*ClusterListener {
 	s.mu.Lock()
 	branches := slices.Clone(s.branches)
 	known := make([]func(netip.Addr) bool, len(branches))
@@ -154,7 +154,7 @@ func (s *Shared) withMemberAt(ip netip.Addr) []*Branch {
 		known[i] = b.isMember
 	}
 	s.mu.Unlock()
-	var out []*Branch
+	var out []*ClusterListener
 	for i, b := range branches {
 		if known[i](ip) {
 			out = append(out, b)
@@ -191,7 +191,7 @@ func (s *Shared) direct(ctx context.Context, raw net.Conn) error {
 }
 
 // branch returns the branch that a client asks for, or nil.
-func (s *Shared) branch(name string, from netip.Addr) *Branch {
+func (s *Shared) branch(name string, from netip.Addr) *ClusterListener {
 	s.mu.Lock()
 	for _, b := range s.branches {
 		if slices.Contains(b.names(), name) {

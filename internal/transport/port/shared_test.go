@@ -21,7 +21,7 @@ type tenant struct {
 	name   string
 	creds  *pki.Credentials
 	pin    pki.Pin
-	branch *Branch
+	branch *ClusterListener
 	port   *Port
 }
 

@@ -103,9 +103,9 @@ func (q *connQueue) Close() error {
 // Addr implements net.Listener.
 func (q *connQueue) Addr() net.Addr { return q.addr }
 
-// A Newest keeps at most Max connections per member. A further one closes the oldest, which the
+// A ConnLimit keeps at most Max connections per member. A further one closes the oldest, which the
 // member has presumably abandoned.
-type Newest struct {
+type ConnLimit struct {
 	Max int
 
 	mu   sync.Mutex
@@ -113,7 +113,7 @@ type Newest struct {
 }
 
 // Add counts a connection until leave is called.
-func (n *Newest) Add(conn *Conn) (leave func()) {
+func (n *ConnLimit) Add(conn *Conn) (leave func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.open == nil {

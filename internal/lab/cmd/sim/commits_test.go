@@ -38,7 +38,7 @@ func (w *world) write() {
 }
 
 func (w *world) commit(n *node, g *group.Group) {
-	if !g.Standing().Leading { // blocks on a stalled node
+	if !g.Status().Leading { // blocks on a stalled node
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)

@@ -136,7 +136,7 @@ func (w *world) apply(c state.Command) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	for _, n := range w.nodes {
-		if !n.Stalled() && n.Running() && n.Node().Group(state.DefaultGroup).Standing().Leading {
+		if !n.Stalled() && n.Running() && n.Node().Group(state.DefaultGroup).Status().Leading {
 			return n.Node().Apply(ctx, c)
 		}
 	}

@@ -89,7 +89,7 @@ func rollBack(w *world, n *node) func() {
 	groups := n.Node().Groups()
 	id := groups[w.r.IntN(len(groups))]
 	for _, other := range w.nodes {
-		if g := other.Node().Group(id); g.Standing().Leading {
+		if g := other.Node().Group(id); g.Status().Leading {
 			// The second entry tells all that the first is committed.
 			w.must(errors.Join(g.Barrier(context.Background()), g.Barrier(context.Background())))
 		}
@@ -100,7 +100,7 @@ func rollBack(w *world, n *node) func() {
 	w.must(n.RestoreDir(snapshot))
 	n.start()
 	return func() {
-		if n.Node().Barred() == nil {
+		if n.Node().FencedOut() == nil {
 			w.fail("P7: the rollback of %s in group %s was not found", n.Name, id)
 		}
 		n.Kill()
