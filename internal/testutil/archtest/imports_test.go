@@ -158,6 +158,9 @@ func TestPurePackagesUseOnlyTheStandardLibrary(t *testing.T) {
 func TestClusterAndVipDoNotImportEachOther(t *testing.T) {
 	rules := []struct{ path, not, reason string }{
 		{"vip", "cluster", "vip takes only a deadline, and must not depend on its source"},
+		{"vip", "internal/transport", "vip takes only a deadline, and must not depend on its source"},
+		{"vrrpcompat", "internal/transport", "a virtual router is told whether it may speak, never how that was decided; internal/vrrp tells it"},
+		{"internal/testutil/netlab", "internal/transport", "the judge of a test must not share code with what it judges"},
 		{"cluster", "vip", "the lease is decided without knowing what it is for; it reaches the addresses through internal/owner alone"},
 		{"internal/testutil/netlab", "vip", "the judge of a test must not share code with what it judges"},
 		{"internal/testutil/netlab", "cluster", "the judge of a test must not share code with what it judges"},

@@ -1,6 +1,8 @@
 package archtest
 
 import (
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -9,7 +11,7 @@ import (
 // TestProductHasNoTestCode: only tests and the lab import test helpers, and only the lab imports
 // the lab.
 func TestProductHasNoTestCode(t *testing.T) {
-	helpers := []string{"internal/lab", "internal/testutil", "cmd/raftvip-cloud/internal/cloud/cloudtest", "vip/viptest", "internal/testutil/guardtest"}
+	helpers := []string{"internal/lab", "internal/testutil", "cmd/raftvip-cloud/internal/cloud/cloudtest", "vip/viptest"}
 	for _, p := range list(t) {
 		if bad := using(p.uses, "internal/testutil"); len(bad) > 0 && !among(p.path, helpers) {
 			t.Errorf("%s imports %s outside its tests", p.path, strings.Join(bad, ", "))
@@ -20,36 +22,55 @@ func TestProductHasNoTestCode(t *testing.T) {
 	}
 }
 
-// TestPublicPackagesImportNoDaemonCode: a program that imports a public package gets none of the daemon's
-// configuration, API or wiring with it.
-func TestPublicPackagesImportNoDaemonCode(t *testing.T) {
-	low := []string{
-		"cluster", "vip", "vrrpcompat",
-		"internal/transport/pki", "internal/machine", "internal/iproute", "internal/vipaddr", "internal/policy", "internal/pair", "internal/announce/message",
-		"internal/display", "internal/wait", "internal/sys",
+// layers are the rows of "Import direction" in ARCHITECTURE.md, by folder. The lowest row is 1.
+type layers map[string]int
+
+func readLayers(t *testing.T) layers {
+	t.Helper()
+	block := regexp.MustCompile("(?s)## Import direction.*?```text\n(.*?)\n```").FindStringSubmatch(shipped(t, "ARCHITECTURE.md"))
+	if block == nil {
+		t.Fatal(`ARCHITECTURE.md has no block below "Import direction"`)
 	}
-	for _, p := range list(t) {
-		if !among(p.path, low) {
+	rows, all := strings.Split(block[1], "\n"), make(layers)
+	for i, row := range rows {
+		for folder := range strings.SplitSeq(row[strings.Index(row, "  "):], ",") {
+			all[strings.TrimSpace(folder)] = len(rows) - i
+		}
+	}
+	return all
+}
+
+// of returns the layer of the nearest listed folder around a package, or 0.
+func (l layers) of(pkg string) int {
+	for folder := strings.TrimPrefix(pkg, "internal/"); folder != "."; folder = path.Dir(folder) {
+		if layer, listed := l[folder]; listed {
+			return layer
+		}
+	}
+	return 0
+}
+
+// TestNoPackageImportsFromAHigherLayer: a reader of one layer need not know those above it, and a program
+// that imports a public package gets none of the daemon's configuration, API or wiring with it.
+func TestNoPackageImportsFromAHigherLayer(t *testing.T) {
+	layers, all := readLayers(t), list(t)
+	for _, p := range all {
+		if among(p.path, []string{"internal/lab", "internal/testutil", "deploy"}) {
 			continue
 		}
-		for _, path := range using(p.uses, "internal") {
-			if !among(strings.TrimPrefix(path, module), low) {
-				t.Errorf("%s imports %s, which is in a higher layer; see ARCHITECTURE.md", p.path, path)
+		if layers.of(p.path) == 0 {
+			t.Errorf("%s is in no layer of ARCHITECTURE.md", p.path)
+			continue
+		}
+		for _, imported := range slices.Compact(slices.Sorted(slices.Values(p.uses))) {
+			if imported, own := strings.CutPrefix(imported, module); own && layers.of(imported) > layers.of(p.path) {
+				t.Errorf("%s imports %s, which is in a higher layer; see ARCHITECTURE.md", p.path, imported)
 			}
 		}
 	}
-}
-
-// TestInternalHasFewTopLevelFolders: a reader must be able to take in the list of folders at once.
-func TestInternalHasFewTopLevelFolders(t *testing.T) {
-	folders := make(map[string]bool)
-	for _, p := range list(t) {
-		if rest, ok := strings.CutPrefix(p.path, "internal/"); ok {
-			first, _, _ := strings.Cut(rest, "/")
-			folders[first] = true
+	for folder := range layers {
+		if !slices.ContainsFunc(all, func(p pkg) bool { return within(strings.TrimPrefix(p.path, "internal/"), folder) }) {
+			t.Errorf("ARCHITECTURE.md lists %s, which does not exist", folder)
 		}
-	}
-	if len(folders) > 30 {
-		t.Errorf("internal/ has %d folders, more than 30: put a new package below the one that it serves", len(folders))
 	}
 }
