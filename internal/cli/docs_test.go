@@ -41,7 +41,7 @@ func TestDocumentedCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	found := 0
-	for _, page := range append(pages, "../../README.md", "../../docs/dev/testing.md", "../../docs/dev/benchmark.md", "../../docs/dev/embedding.md") {
+	for _, page := range append(pages, "../../README.md", "../../internal/lab/README.md", "../../internal/lab/cmd/bench/README.md", "../../docs/dev/embedding.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// This file has every case in which the judge lets a pair be worse than VRRP. docs/dev/testing.md lists them.
+// This file has every case in which the judge lets a pair be worse than VRRP. internal/lab/README.md lists them.
 
 // An exception is one such case. A test shows that the pair needs each.
 type exception int

@@ -9,7 +9,7 @@ import (
 
 func page(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../../docs/" + name)
+	text, err := os.ReadFile("../../../" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -17,7 +17,7 @@ func page(t *testing.T, name string) string {
 }
 
 func TestRowsAreThoseOfTheManual(t *testing.T) {
-	safety := page(t, "safety.md")
+	safety := page(t, "docs/safety.md")
 	for _, r := range manual {
 		if want := fmt.Sprintf("| %s | %s | %[2]s |", r.fault, r.result); !strings.Contains(safety, want) {
 			t.Errorf("docs/safety.md has no row %s", want)
@@ -29,10 +29,10 @@ func TestRowsAreThoseOfTheManual(t *testing.T) {
 }
 
 func TestEachExceptionIsDocumented(t *testing.T) {
-	text := page(t, "dev/testing.md")
+	text := page(t, "internal/lab/README.md")
 	for e := noException + 1; e < exceptionCount; e++ {
 		if !strings.Contains(text, fmt.Sprintf("| `%v` |", e)) {
-			t.Errorf("docs/dev/testing.md has no row for %q", e)
+			t.Errorf("internal/lab/README.md has no row for %q", e)
 		}
 	}
 }

@@ -98,7 +98,7 @@ func (c comparison) hasUnseenFault(on role) bool {
 
 func (l loss) keepsConnection() bool { return l.client == "keep-alive" || l.client == "websocket" }
 
-// A difference is a deliberate reason why a client can be worse off. docs/dev/testing.md explains each.
+// A difference is a deliberate reason why a client can be worse off. internal/lab/README.md explains each.
 type difference struct {
 	name    string
 	applies func(comparison) bool

@@ -2,7 +2,7 @@
 // takeovers of many addresses, false failovers under load, and resource use. It needs root.
 //
 // It writes Markdown and JSON after each step. The exit code is 1 if two raftvip nodes answered for
-// one address, or if a step of raftvip could not be run. See docs/dev/benchmark.md.
+// one address, or if a step of raftvip could not be run. See internal/lab/cmd/bench/README.md.
 package main
 
 import (

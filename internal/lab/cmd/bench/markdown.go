@@ -95,7 +95,7 @@ func (r *report) markdown(w io.Writer) {
 	fmt.Fprintf(w, "Linux %s, %d CPUs, load average at the start %.2f, %s, %s. Took %s.\nFlags: `%s`\n\n",
 		r.Env.Kernel, r.Env.CPUs, r.Env.Load, r.Env.Go, k, short(r.Took), strings.Join(r.Flags, " "))
 	fmt.Fprintf(w, `Cells with a slash are median / worst, in milliseconds unless another unit is named. A trial is clean if
-no processor stood still for longer than %s ms; "all" has every trial. docs/dev/benchmark.md tells how to read the rest.
+no processor stood still for longer than %s ms; "all" has every trial. internal/lab/cmd/bench/README.md tells how to read the rest.
 
 `, trial.Millis(r.Threshold))
 	if sum, n := r.overlap(); n > 0 {

@@ -1,4 +1,4 @@
-// Command results keeps the table of the long suites in docs/dev/testing.md. Run it in the repository's root.
+// Command results keeps the table of the long suites in internal/lab/README.md. Run it in the repository's root.
 //
 //	results record SUITE COMMIT passed|failed SECONDS   enter a run
 //	results mark                                        mark the results whose code has changed
@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-const page = "docs/dev/testing.md"
+const page = "internal/lab/README.md"
 
 var errUsage = errors.New("usage: results record SUITE COMMIT passed|failed SECONDS | mark | check | release")
 

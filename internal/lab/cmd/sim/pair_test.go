@@ -25,7 +25,7 @@ var settings = []string{"owner", "file:///register", "lan"}
 // losses are the faults that take a node away without warning.
 var losses = []string{"kill -9", "power loss", "power loss in a write", "stall", "partition", "mute", "deaf"}
 
-// The limits of tiebreak lan in docs/safety.md under which two nodes may answer. docs/dev/testing.md lists them.
+// The limits of tiebreak lan in docs/safety.md under which two nodes may answer. internal/lab/README.md lists them.
 const (
 	splitLAN         = "split-lan"
 	loneNodeCutOff   = "lone-node-cut-off"

@@ -15,7 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// The limits of tiebreak routed. docs/dev/testing.md lists them.
+// The limits of tiebreak routed. internal/lab/README.md lists them.
 const (
 	routedApart         = "routed-apart"
 	routedStuckElection = "routed-stuck-election"

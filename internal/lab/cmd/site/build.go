@@ -58,7 +58,7 @@ func (s *site) read(generated map[string]string) error {
 	for name, source := range generated {
 		s.pages[name] = parse(name, []byte(source))
 	}
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "internal/lab/README.md", "internal/lab/cmd/bench/README.md"} {
 		names, err := fs.Glob(s.repository, pattern)
 		if err != nil {
 			return err
