@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/lab/logpage"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
@@ -135,7 +136,7 @@ func TestLogLinesHaveIDs(t *testing.T) {
 	get[string](t)(lb1.WriteFile("down", ""))
 	must(t, owner(t, c, lb2).Kill())
 	get[time.Duration](t)(nextOwner(t, c, lb2).Stop())
-	docs := string(get[[]byte](t)(os.ReadFile("../../../docs/log-messages.md")))
+	docs := logpage.Markdown()
 	for _, n := range c.Nodes {
 		lines := regexp.MustCompile(`level=.*\n`).FindAllString(n.Daemon().Output(), -1)
 		if len(lines) == 0 {

@@ -26,13 +26,16 @@ const wildcard = "*"
 //go:embed messages.txt
 var messages string
 
-// An entry is a line "ID TEXT" of messages.txt. The text of a retired ID is "".
-type entry struct{ id, text string }
+// A Message is a line "ID LEVELS TEXT" of messages.txt. Commas separate its levels. A retired ID
+// has no levels and no text.
+type Message struct{ ID, Levels, Text string }
 
-func parse(file string) (entries []entry) {
-	for line := range strings.Lines(file) {
-		id, text, _ := strings.Cut(strings.TrimSpace(line), " ")
-		entries = append(entries, entry{id, text})
+// Messages returns all lines of messages.txt.
+func Messages() (entries []Message) {
+	for line := range strings.Lines(messages) {
+		id, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		levels, text, _ := strings.Cut(rest, " ")
+		entries = append(entries, Message{id, levels, text})
 	}
 	return entries
 }
@@ -40,19 +43,19 @@ func parse(file string) (entries []entry) {
 // A catalog finds the ID of a message.
 type catalog struct {
 	exact    map[string]string
-	patterns []entry // the longest first, since it says most
+	patterns []Message // the longest first, since it says most
 }
 
-func newCatalog(entries []entry) *catalog {
+func newCatalog(entries []Message) *catalog {
 	c := &catalog{exact: make(map[string]string)}
 	for _, e := range entries {
-		if strings.Contains(e.text, wildcard) {
+		if strings.Contains(e.Text, wildcard) {
 			c.patterns = append(c.patterns, e)
-		} else if e.text != "" {
-			c.exact[e.text] = e.id
+		} else if e.Text != "" {
+			c.exact[e.Text] = e.ID
 		}
 	}
-	slices.SortStableFunc(c.patterns, func(a, b entry) int { return len(b.text) - len(a.text) })
+	slices.SortStableFunc(c.patterns, func(a, b Message) int { return len(b.Text) - len(a.Text) })
 	return c
 }
 
@@ -62,8 +65,8 @@ func (c *catalog) idOf(message string) string {
 		return id
 	}
 	for _, e := range c.patterns {
-		if matches(e.text, message) {
-			return e.id
+		if matches(e.Text, message) {
+			return e.ID
 		}
 	}
 	return ""
@@ -82,7 +85,7 @@ func matches(pattern, message string) bool {
 
 // Handler returns a handler that adds the ID to each record of level info and above, and passes
 // the record on. What libraries log has no ID.
-func Handler(next slog.Handler) slog.Handler { return handler{next, newCatalog(parse(messages))} }
+func Handler(next slog.Handler) slog.Handler { return handler{next, newCatalog(Messages())} }
 
 type handler struct {
 	slog.Handler

@@ -12,27 +12,22 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "give new messages their IDs, and write the table in the docs")
-
-const (
-	docs      = "../../../docs/log-messages.md"
-	tableHead = "| ID | Level | Message |\n| --- | --- | --- |\n"
-)
+var update = flag.Bool("update", false, "give new messages their IDs, and update the levels")
 
 func idAt(line int) string { return fmt.Sprintf("RV%04d", line+1) }
 
-// TestCatalog: the source, messages.txt and the docs have the same messages.
+// TestCatalog: the source and messages.txt have the same messages and levels.
 func TestCatalog(t *testing.T) {
-	used, entries := scan(t), parse(messages)
+	used, entries := scan(t), Messages()
 	fresh := maps.Clone(used)
 	for i, e := range entries {
-		if e.id != idAt(i) {
-			t.Fatalf("messages.txt:%d has %s: lines are never removed or reordered", i+1, e.id)
+		if e.ID != idAt(i) {
+			t.Fatalf("messages.txt:%d has %s: lines are never removed or reordered", i+1, e.ID)
 		}
-		if _, ok := fresh[e.text]; !ok && e.text != "" {
-			t.Errorf("nothing logs %s %q: put the new wording into messages.txt, or leave the ID alone on its line", e.id, e.text)
+		if _, ok := fresh[e.Text]; !ok && e.Text != "" {
+			t.Errorf("nothing logs %s %q: put the new wording into messages.txt, or leave the ID alone on its line", e.ID, e.Text)
 		}
-		delete(fresh, e.text)
+		delete(fresh, e.Text)
 	}
 	byPackage := func(a, b string) int {
 		return cmp.Or(slices.Compare(used[a].packages, used[b].packages), cmp.Compare(a, b))
@@ -41,30 +36,22 @@ func TestCatalog(t *testing.T) {
 		if !*update {
 			t.Errorf("%q has no ID: go generate ./internal/monitor/logid", text)
 		}
-		entries = append(entries, entry{idAt(len(entries)), text})
+		entries = append(entries, Message{ID: idAt(len(entries)), Text: text})
 	}
 	if t.Failed() {
 		return
 	}
 
-	page, err := os.ReadFile(docs)
-	if err != nil {
-		t.Fatal(err)
-	}
-	intro, _, _ := strings.Cut(string(page), tableHead)
-	list, want := "", intro+tableHead
+	list := ""
 	for _, e := range entries {
-		list += strings.TrimSpace(e.id+" "+e.text) + "\n"
-		if u, ok := used[e.text]; ok {
-			want += fmt.Sprintf("| %s | %s | `%s` |\n", e.id, strings.Join(u.levels, ", "), e.text)
-		}
+		list += strings.TrimSpace(e.ID+" "+strings.Join(used[e.Text].levels, ",")+" "+e.Text) + "\n"
 	}
 	if *update {
-		if err := cmp.Or(os.WriteFile("messages.txt", []byte(list), 0o644), os.WriteFile(docs, []byte(want), 0o644)); err != nil {
+		if err := os.WriteFile("messages.txt", []byte(list), 0o644); err != nil {
 			t.Fatal(err)
 		}
-	} else if string(page) != want {
-		t.Error("docs/log-messages.md is out of date: go generate ./internal/monitor/logid")
+	} else if list != messages {
+		t.Error("the levels in messages.txt are out of date: go generate ./internal/monitor/logid")
 	}
 }
 
@@ -72,11 +59,11 @@ func TestCatalog(t *testing.T) {
 func TestEachMessageGetsItsID(t *testing.T) {
 	var out strings.Builder
 	log := slog.New(Handler(slog.NewTextHandler(&out, nil))).With("node", "lb1")
-	for _, e := range parse(messages) {
+	for _, e := range Messages() {
 		out.Reset()
-		log.Info(strings.ReplaceAll(e.text, wildcard, "some thing"))
-		if e.text != "" && !strings.HasSuffix(out.String(), " node=lb1 msg_id="+e.id+"\n") {
-			t.Errorf("want %s: %s", e.id, &out)
+		log.Info(strings.ReplaceAll(e.Text, wildcard, "some thing"))
+		if e.Text != "" && !strings.HasSuffix(out.String(), " node=lb1 msg_id="+e.ID+"\n") {
+			t.Errorf("want %s: %s", e.ID, &out)
 		}
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/raftvip/raftvip/internal/lab/logpage"
 )
 
 const sourceURL = "https://github.com/raftvip/raftvip/tree/main/"
@@ -33,7 +35,7 @@ func main() {
 // manual maps each file of the manual to its path below share/doc. The top-level pages and the
 // content of docs/ share one directory, because the programs refer to pages by their bare names.
 func manual(repository fs.FS) (map[string]string, error) {
-	files := map[string]string{"README.md": "raftvip/README.md", "CHANGELOG.md": "raftvip/CHANGELOG.md"}
+	files := map[string]string{"README.md": "raftvip/README.md", "CHANGELOG.md": "raftvip/CHANGELOG.md", logpage.Source: "raftvip/log-messages.md"}
 	err := fs.WalkDir(repository, "docs", func(name string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
 			files[name] = "raftvip" + strings.TrimPrefix(name, "docs")
@@ -60,7 +62,9 @@ func install(repository fs.FS, dir, pkg string, pages []string) error {
 		if err != nil {
 			return err
 		}
-		if path.Ext(name) == ".md" {
+		if name == logpage.Source {
+			content = []byte(logpage.Markdown())
+		} else if path.Ext(name) == ".md" {
 			content = []byte(relink(string(content), name, installed, all))
 		}
 		target := filepath.Join(dir, installed)

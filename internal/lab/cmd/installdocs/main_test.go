@@ -57,4 +57,8 @@ func TestInstalledLinksResolve(t *testing.T) {
 	if err != nil || followed == 0 {
 		t.Fatalf("followed %d links: %v", followed, err)
 	}
+	const row = "| RV0012 | info | `cluster bootstrapped` |"
+	if page, err := fs.ReadFile(installed, "raftvip/log-messages.md"); !strings.Contains(string(page), row) {
+		t.Errorf("the installed log-messages.md lacks %q (%v)", row, err)
+	}
 }

@@ -11,11 +11,15 @@ import (
 	"net/url"
 	"path"
 	"slices"
+
+	"github.com/raftvip/raftvip/internal/lab/logpage"
 )
 
 const (
 	// summary is the page whose headings and links are the navigation.
 	summary = "docs/SUMMARY.md"
+	// logMessages is the generated page to which links to the catalog of messages lead.
+	logMessages = "docs/log-messages.md"
 	// sourceURL is where links to files that are no documentation lead.
 	sourceURL = "https://github.com/raftvip/raftvip/tree/main/"
 )
@@ -129,6 +133,9 @@ func (s *site) resolve(from *page, l link) (string, error) {
 	name := from.name
 	if u.Path != "" {
 		name = path.Join(path.Dir(from.name), u.Path)
+	}
+	if name == logpage.Source {
+		name = logMessages
 	}
 	switch to := s.pages[name]; {
 	case to != nil && u.Fragment != "" && !to.anchors[u.Fragment]:

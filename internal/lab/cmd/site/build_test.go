@@ -7,6 +7,7 @@ import (
 	"testing/fstest"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/lab/logpage"
 )
 
 func repositoryWith(pageA string) fstest.MapFS {
@@ -65,9 +66,12 @@ func TestDocumentationBuildsWithoutBrokenLinks(t *testing.T) {
 			t.Errorf("the page of keywords lacks %s", want)
 		}
 	}
-	files, err := build(os.DirFS("../../../.."), map[string]string{"docs/all-keywords.md": keywords})
+	files, err := build(os.DirFS("../../../.."), map[string]string{"docs/all-keywords.md": keywords, logMessages: logpage.Markdown()})
 	if err != nil {
 		t.Fatal(err)
+	}
+	if !strings.Contains(string(files["docs/monitoring.html"]), `href="../docs/log-messages.html">stable IDs`) {
+		t.Error("monitoring.html does not link to the list of log messages")
 	}
 	if len(files["docs/img/flow.svg"]) == 0 {
 		t.Error("the picture of README.md is not on the site")

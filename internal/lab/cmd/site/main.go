@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/lab/logpage"
 )
 
 func main() {
@@ -36,6 +37,7 @@ func run(program, dir string) error {
 	files, err := build(os.DirFS("."), map[string]string{
 		"docs/all-commands.md": "# All commands and options\n\n" + string(commands),
 		"docs/all-keywords.md": keywordPage(config.Reference(), string(manual)),
+		logMessages:            logpage.Markdown(),
 	})
 	if err != nil {
 		return err
