@@ -71,6 +71,9 @@ func (n *Node) handleJoin(ctx context.Context, req JoinRequest) (any, error) {
 				"%s cannot be reached at %s: that is a virtual address of this cluster", req.Name, a.Prefix.Addr())
 		}
 	}
+	if req.Level < state.BaseLevel {
+		return nil, refuseOlder(req.Name)
+	}
 	join := joinCommand(req, trusted)
 	if old, ok := s.NodeByName(req.Name); ok && old.ID != req.NodeID && req.Replace {
 		join.Replace = old.ID

@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
-func TestFeatureLevelRisesWhenAllMembersSupportIt(t *testing.T) {
+func TestRaiseCoversEveryMember(t *testing.T) {
 	s, err := state.New().Apply(state.Command{At: time.Now(), Found: &state.BootstrapCommand{
 		ClusterID: "c", Node: state.NodeRecord{ID: "lb1-00000001", Name: "lb1", Address: "192.0.2.1:7946"}, Heartbeat: time.Second,
 	}}, 1)
@@ -23,23 +23,6 @@ func TestFeatureLevelRisesWhenAllMembersSupportIt(t *testing.T) {
 	s, err = s.Apply(state.Command{Join: &state.JoinCommand{Node: state.NodeRecord{ID: "lb2-00000002", Name: "lb2", Address: "192.0.2.2:7946"}, Trusted: true}}, 2)
 	if err != nil {
 		t.Fatal(err)
-	}
-	report := func(level int, age time.Duration) map[string]SeenReport {
-		return map[string]SeenReport{"lb2-00000002": {Report: Report{Level: level}, Age: age}}
-	}
-	for _, tt := range []struct {
-		name    string
-		reports map[string]SeenReport
-		want    int
-	}{
-		{"silent", nil, 0},
-		{"silent for long", report(2, time.Minute), 0},
-		{"older", report(0, 0), 1},
-		{"newer", report(99, 0), state.FeatureLevel},
-	} {
-		if got, _ := commonLevel(s, "lb1-00000001", tt.reports); got != tt.want {
-			t.Errorf("%s: level %d, want %d", tt.name, got, tt.want)
-		}
 	}
 	// One is admitted after the leader has looked.
 	_, err = s.Apply(state.Command{Raise: &state.RaiseCommand{Level: 2, Nodes: []string{"lb1-00000001"}}}, 3)

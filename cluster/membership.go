@@ -123,7 +123,7 @@ func (n *Node) reconcile(ctx context.Context, settle *settling) error {
 		}
 	}
 	for id, node := range n.State().Nodes {
-		if claim := n.holders.Generation(id); claim > node.Generation && s.FeatureLevel() >= 2 {
+		if claim := n.holders.Generation(id); claim > node.Generation {
 			n.log.Warn("node was moved to another machine", "member", node.Name)
 			node.Generation = claim
 			if err := n.Apply(ctx, state.Command{PutNode: &node}); err != nil {
@@ -134,25 +134,9 @@ func (n *Node) reconcile(ctx context.Context, settle *settling) error {
 	return errors.Join(append(failures,
 		n.reconcileRaft(n.State(), reports),
 		n.reconcilePair(ctx, n.State(), reports),
-		n.raise(ctx, n.State(), reports),
+		n.raise(ctx),
 		n.retire(ctx, n.State()),
 		n.settle(ctx, n.State(), reports, settle))...)
-}
-
-// raise raises the cluster to the feature level that all members support.
-func (n *Node) raise(ctx context.Context, s *state.State, reports map[string]SeenReport) error {
-	level, ids := commonLevel(s, n.opts.Identity.NodeID, reports)
-	if level = min(level, state.AutomaticLevel); level <= s.FeatureLevel() {
-		return nil
-	}
-	return n.raiseTo(ctx, s, level, ids)
-}
-
-// raiseTo raises the cluster to a level that the members with these IDs support.
-func (n *Node) raiseTo(ctx context.Context, s *state.State, level int, ids []string) error {
-	slices.Sort(ids)
-	n.log.Info("raising the feature level: every member supports it", "from", s.FeatureLevel(), "to", level)
-	return n.Apply(ctx, state.Command{Raise: &state.RaiseCommand{Level: level, Nodes: ids}})
 }
 
 // found commits the first state of a cluster that has just elected its first leader.

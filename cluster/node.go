@@ -107,6 +107,9 @@ type Options struct {
 	// the setting of a new cluster.
 	Pair     *pair.Keeper
 	Tiebreak state.Tiebreak
+	// DelaysRaise, if not nil, reports whether a change must be committed before the leader raises an
+	// older cluster to state.BaseLevel.
+	DelaysRaise func() bool
 }
 
 // A Node is this machine's member of a cluster.
@@ -425,6 +428,15 @@ func (n *Node) enterPhase(p phase) {
 
 // Apply commits a command to the replicated state. It works only on the leader.
 func (n *Node) Apply(ctx context.Context, c state.Command) error {
+	if c.Tiebreak != nil || c.Track != nil || c.Set != nil {
+		if err := n.prepareSetting(ctx); err != nil {
+			return err
+		}
+	}
+	return n.commit(ctx, c)
+}
+
+func (n *Node) commit(ctx context.Context, c state.Command) error {
 	c.At = time.Now()
 	if c.Configure != nil || c.AddVIP != nil || c.Raise != nil {
 		c.Voters = n.group.Voters() // the first voters of any group that the command creates

@@ -203,7 +203,7 @@ func (n *Node) reconcilePair(ctx context.Context, s *state.State, reports map[st
 		return nil
 	}
 	// The end of a pair has replaced that setting. A cluster that shrinks again must survive its owner.
-	return n.Apply(ctx, state.Command{Tiebreak: &s.Tiebreak})
+	return n.commit(ctx, state.Command{Tiebreak: &s.Tiebreak})
 }
 
 // withThirdVoter adjusts the changes that a group's nodes need. The third voter is in the

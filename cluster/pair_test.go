@@ -103,7 +103,7 @@ func TestAddressChangesItsGroupOnlyWithThePeer(t *testing.T) {
 		dead, waits bool
 	}{{state.TiebreakLAN, true, true}, {state.TiebreakLAN, false, false}, {state.TiebreakOwner, true, false}} {
 		f := pairOfAB("a b", tt.dead)
-		f.state.ClusterID, f.state.Level, f.state.Instances = "cluster", state.PairLevel, in("").Instances
+		f.state.ClusterID, f.state.Level, f.state.Instances = "cluster", state.BaseLevel, in("").Instances
 		f.state.Pair.Tiebreak.Mode, f.status.Active, f.status.InTouch = tt.mode, true, !tt.dead
 		if err := f.refuseRegrouping(state.Command{Configure: in("V")}); (err != nil) != tt.waits || f.peerMayStandIn(c) != tt.waits {
 			t.Errorf("%+v: %v; the peer may stand in: %t", tt, err, f.peerMayStandIn(c))

@@ -66,11 +66,6 @@ func (n *Node) beginRotation(ctx context.Context, s *state.State) (fingerprint s
 	if err != nil {
 		return "", err
 	}
-	if s.FeatureLevel() < state.SecretLevel {
-		if err := n.raiseTo(ctx, s, state.SecretLevel, nodes); err != nil {
-			return "", err
-		}
-	}
 	next := n.Secret().Next()
 	var staging errgroup.Group
 	for _, node := range s.Nodes {
@@ -82,17 +77,15 @@ func (n *Node) beginRotation(ctx context.Context, s *state.State) (fingerprint s
 	return next.Fingerprint(), n.Apply(ctx, state.Command{Rotate: &state.RotateCommand{From: s.Secret.Fingerprint, To: next.Fingerprint(), Nodes: nodes}})
 }
 
-// readyToRotate returns the IDs of all members, or refuses if one is down or too old.
+// readyToRotate returns the IDs of all members, or refuses if one is down.
 func (n *Node) readyToRotate(ctx context.Context, s *state.State) (ids []string, err error) {
 	hellos := n.helloAll(ctx, anyone, n.helloNode, askTimes)
 	for _, node := range s.SortedNodes() {
-		switch h, answers := hellos[node.ID]; {
+		switch _, answers := hellos[node.ID]; {
 		case node.ID == n.opts.Identity.NodeID:
 		case !answers:
 			return nil, state.Refuse(state.CodeNotReady, "start it, or remove it first: raftvip node remove "+node.Name,
 				"%s does not answer, and a new secret would lock it out", node.Name)
-		case h.Level < state.SecretLevel:
-			return nil, state.Refuse(state.CodeOlderMember, "upgrade it first", "%s runs an older raftvip, which cannot rotate the secret", node.Name)
 		}
 		ids = append(ids, node.ID)
 	}

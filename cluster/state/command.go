@@ -12,8 +12,8 @@ import (
 // All times come from the proposer, so that every node computes the same state.
 type Command struct {
 	At time.Time `json:"at"`
-	// Level is the feature level that the command needs, or 0 for the first level. See FeatureLevel
-	// for how to add a field.
+	// Level is the feature level that a program needs to apply the entry; EncodeCommand sets it. See
+	// FeatureLevel for how to add a field.
 	Level int `json:"level,omitempty"`
 
 	Found      *BootstrapCommand `json:"found,omitempty"`
@@ -31,18 +31,18 @@ type Command struct {
 	Move       *Move             `json:"move,omitempty"`
 	Note       *NoteCommand      `json:"note,omitempty"`
 	Raise      *RaiseCommand     `json:"raise,omitempty"`
-	List       *ListCommand      `json:"list,omitempty" level:"3"`
-	Free       *FreeCommand      `json:"free,omitempty" level:"3"`
-	Rotate     *RotateCommand    `json:"rotate,omitempty" level:"6"`
-	Retire     *string           `json:"retire,omitempty" level:"6"` // fingerprint of the secret that stays
-	ForgetLost *struct{}         `json:"forget_lost,omitempty" level:"6"`
-	Tiebreak   *Tiebreak         `json:"tiebreak,omitempty" level:"7"`
-	Pair       *PairCommand      `json:"pair,omitempty" level:"7"`
-	Track      *TrackCommand     `json:"track,omitempty" level:"8"`
-	Set        *SetCommand       `json:"set,omitempty" level:"9"`
+	List       *ListCommand      `json:"list,omitempty"`
+	Free       *FreeCommand      `json:"free,omitempty"`
+	Rotate     *RotateCommand    `json:"rotate,omitempty"`
+	Retire     *string           `json:"retire,omitempty"` // fingerprint of the secret that stays
+	ForgetLost *struct{}         `json:"forget_lost,omitempty"`
+	Tiebreak   *Tiebreak         `json:"tiebreak,omitempty"`
+	Pair       *PairCommand      `json:"pair,omitempty"`
+	Track      *TrackCommand     `json:"track,omitempty"`
+	Set        *SetCommand       `json:"set,omitempty"`
 
 	// Voters are the node IDs of the initial voters of any group that the command creates.
-	Voters []string `json:"voters,omitempty" level:"3,drop"`
+	Voters []string `json:"voters,omitempty"`
 }
 
 // A BootstrapCommand bootstraps a cluster with its initial state.
@@ -53,13 +53,13 @@ type BootstrapCommand struct {
 	Instances []Instance    `json:"instances"`
 	Tokens    []TokenRecord `json:"tokens,omitempty"`
 	// Level is the feature level of the first node; 0 means the first level.
-	Level int `json:"level,omitempty" level:"2"`
+	Level int `json:"level,omitempty"`
 	// Tiebreak is the initial setting for two voters.
-	Tiebreak Tiebreak `json:"tiebreak,omitzero" level:"7"`
+	Tiebreak Tiebreak `json:"tiebreak,omitzero"`
 	// Services are the initial State.Services.
-	Services []string `json:"services,omitempty" level:"8"`
+	Services []string `json:"services,omitempty"`
 	// Settings are the initial State.Settings.
-	Settings Settings `json:"settings,omitzero" level:"9"`
+	Settings Settings `json:"settings,omitzero"`
 }
 
 // A JoinCommand admits a node.
@@ -70,10 +70,10 @@ type JoinCommand struct {
 	TokenID string `json:"token_id,omitempty"`
 	Trusted bool   `json:"trusted,omitempty"`
 	// Level is the feature level that the joining node supports; 0 means the first level.
-	Level int `json:"level,omitempty" level:"2,drop"`
+	Level int `json:"level,omitempty"`
 	// Replace is the ID of the lost member that the joining node replaces, or "". Removing the
 	// member and using the token are one atomic change.
-	Replace string `json:"replace,omitempty" level:"2"`
+	Replace string `json:"replace,omitempty"`
 }
 
 // A DrainCommand sets or clears a node's drain flag.
@@ -82,7 +82,7 @@ type DrainCommand struct {
 	Drained bool   `json:"drained"`
 	// Group limits the command to the group with this name. A command without a group also clears
 	// the node's drains in single groups.
-	Group string `json:"group,omitempty" level:"6"`
+	Group string `json:"group,omitempty"`
 }
 
 // A Configuration is the cluster-wide part of a node's configuration file.
@@ -197,23 +197,6 @@ func (s *State) Apply(c Command, index uint64) (*State, error) {
 	}
 	n.pruneDrains()
 	return n, nil
-}
-
-// group returns the name of a non-default ownership group that the command affects, or "".
-func (c Command) group() string {
-	var all []Instance
-	switch {
-	case c.Configure != nil:
-		all = c.Configure.Instances
-	case c.AddVIP != nil:
-		all = []Instance{{Group: c.AddVIP.Group}}
-	}
-	for _, in := range all {
-		if in.Group != "" && in.Group != DefaultGroup {
-			return in.Group
-		}
-	}
-	return ""
 }
 
 func (s *State) found(f BootstrapCommand, at time.Time) error {
@@ -458,7 +441,7 @@ func (s *State) move(m Move, at time.Time) {
 		m.Seq = s.Moves[k-1].Seq + 1
 	}
 	// A loss of quorum and the takeover of a stand-in are recorded later, with their own time.
-	if !m.Loss && s.FeatureLevel() < PairLevel || m.At.IsZero() || m.At.After(at) {
+	if !m.Loss && s.FeatureLevel() < pairLevel || m.At.IsZero() || m.At.After(at) {
 		m.At = at
 	}
 	if s.bounded() {

@@ -2,14 +2,11 @@ package state
 
 import "slices"
 
-// GroupDrainLevel is the first feature level at which a node can be drained in one group.
-const GroupDrainLevel = 6
-
 // A GroupDrain stops a node from owning one group. It uses names rather than IDs, so it survives
 // join --replace and a recovery. It is deleted with the node or the group.
 type GroupDrain struct {
-	Node  string `json:"node" level:"6"`
-	Group string `json:"group" level:"6"`
+	Node  string `json:"node"`
+	Group string `json:"group"`
 }
 
 // Drained reports whether an operator has drained a node in the group with this ID.

@@ -8,7 +8,7 @@ import (
 func TestDrainInOneGroup(t *testing.T) {
 	lb1 := NodeRecord{ID: "lb1-00000001", Name: "lb1"}
 	s := New()
-	s.ClusterID, s.Level, s.Nodes[lb1.ID] = "c", GroupDrainLevel, lb1
+	s.ClusterID, s.Level, s.Nodes[lb1.ID] = "c", BaseLevel, lb1
 	s.Groups = map[string]GroupRecord{"g1.1": {Name: "web"}, "g1.2": {Name: "db"}}
 	drain := func(group string, on bool) Command {
 		return Command{Drain: &DrainCommand{NodeID: lb1.ID, Group: group, Drained: on}}
@@ -40,8 +40,5 @@ func TestDrainInOneGroup(t *testing.T) {
 		if got := s.DrainedIn(lb1); !slices.Equal(got, step.want) || s.Drained(lb1, "g1.2") != slices.Contains(got, "db") {
 			t.Errorf("step %d: drained in %v, want %v", i, got, step.want)
 		}
-	}
-	if _, err := EncodeCommand(drain("web", true), GroupDrainLevel-1); err == nil {
-		t.Error("an older member would drain the whole node")
 	}
 }

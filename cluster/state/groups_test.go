@@ -216,9 +216,6 @@ func TestGroupsNeedTheirFeatureLevel(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := Command{Configure: &Configuration{Instances: []Instance{{Name: "x", Group: "x", Addresses: []Address{{Prefix: netip.MustParsePrefix("192.0.2.1/24")}}}}}}
-	if _, err := EncodeCommand(c, 2); err == nil {
-		t.Error("a command about groups is sent to members that know of none")
-	}
 	if s, err = s.Apply(c, 2); err != nil || len(s.Groups)+len(s.Holders) > 0 {
 		t.Fatalf("groups %v below their level: %v", s.Groups, err)
 	}

@@ -8,11 +8,8 @@ import (
 	"strings"
 )
 
-// PairLevel is the first feature level at which two voters can have a tie-breaker.
-const PairLevel = 7
-
-// RoutedLevel is the first feature level that has TiebreakRouted.
-const RoutedLevel = 12
+// pairLevel is the first feature level at which a takeover keeps its own time.
+const pairLevel = 7
 
 // A TiebreakMode says how a node of a pair comes to hold the third vote.
 type TiebreakMode string
@@ -29,9 +26,9 @@ const (
 	TiebreakLAN TiebreakMode = "lan"
 	// TiebreakRegister gives the vote to the node that first creates a cell in a store.
 	TiebreakRegister TiebreakMode = "register"
-	// TiebreakCloud is like TiebreakLAN, but a cloud provider's API decides. It needs CloudLevel.
+	// TiebreakCloud is like TiebreakLAN, but a cloud provider's API decides.
 	TiebreakCloud TiebreakMode = "cloud"
-	// TiebreakRouted is like TiebreakCloud without an API: a silent peer counts as dead. It needs RoutedLevel.
+	// TiebreakRouted is like TiebreakCloud without an API: a silent peer counts as dead.
 	TiebreakRouted TiebreakMode = "routed"
 )
 
@@ -45,13 +42,13 @@ const NoGateway = "none"
 
 // A Tiebreak is the setting that applies while the cluster has exactly two voters.
 type Tiebreak struct {
-	Mode TiebreakMode `json:"mode,omitempty" level:"7"`
+	Mode TiebreakMode `json:"mode,omitempty"`
 	// Register is the location of the store. It never contains a credential.
-	Register string `json:"register,omitempty" level:"7"`
+	Register string `json:"register,omitempty"`
 	// Marker names a cell that was created at setup. A store without that cell is the wrong one.
-	Marker string `json:"marker,omitempty" level:"7"`
+	Marker string `json:"marker,omitempty"`
 	// Gateway is the address that TiebreakLAN asks, NoGateway, or "" for the default gateway.
-	Gateway string `json:"gateway,omitempty" level:"7"`
+	Gateway string `json:"gateway,omitempty"`
 }
 
 // String returns the setting as an operator writes it.
@@ -98,12 +95,12 @@ func (t Tiebreak) valid() bool {
 // another tie-breaker get a new Pair, which Raft knows as a different voter.
 type Pair struct {
 	// Series is the log index of the command that created the pair, or 0 if there is no pair.
-	Series uint64 `json:"series" level:"7"`
+	Series uint64 `json:"series"`
 	// Nodes are the IDs of the two nodes, in ascending order.
-	Nodes    [2]string `json:"nodes" level:"7"`
-	Tiebreak Tiebreak  `json:"tiebreak" level:"7"`
+	Nodes    [2]string `json:"nodes"`
+	Tiebreak Tiebreak  `json:"tiebreak"`
 	// Cells is the prefix of the pair's cells in a register.
-	Cells string `json:"cells" level:"7"`
+	Cells string `json:"cells"`
 }
 
 // Voter returns the Raft server ID of the pair's third voter.
@@ -120,10 +117,10 @@ func IsThirdVoter(id string) bool {
 // A PairCommand creates a Pair under the current tie-breaker. Without nodes it records that the
 // cluster has more than two voters.
 type PairCommand struct {
-	Nodes []string `json:"nodes,omitempty" level:"7"`
+	Nodes []string `json:"nodes,omitempty"`
 	// Nonce is random. A cluster that is rebuilt or recovered may repeat a log index, but must not
 	// find old cells.
-	Nonce string `json:"nonce,omitempty" level:"7"`
+	Nonce string `json:"nonce,omitempty"`
 }
 
 func (s *State) setTiebreak(t Tiebreak) error {
@@ -139,7 +136,7 @@ func (s *State) setTiebreak(t Tiebreak) error {
 func (s *State) pair(c PairCommand) error {
 	if len(c.Nodes) == 0 {
 		s.Pair = Pair{}
-		// Stored logs and older nodes rely on this. The leader restores the setting with its next command.
+		// Stored logs and 1.1.0 rely on this. The leader restores the setting with its next command.
 		if s.Tiebreak.Mode == TiebreakAuto || s.Tiebreak.Mode == TiebreakLAN {
 			s.Tiebreak = Tiebreak{Mode: TiebreakOwner}
 		}

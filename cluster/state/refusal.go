@@ -35,7 +35,6 @@ const (
 	CodeNotReady      = "not_ready"
 	CodeTransfer      = "transfer_failed"
 	CodeLastVoter     = "last_voter"
-	CodeNewerState    = "newer_state"
 	CodeTooMany       = "too_many"
 	CodeOlderMember   = "older_member"
 	CodeAlreadyExists = "already_exists"

@@ -2,29 +2,26 @@ package state
 
 import "slices"
 
-// SecretLevel is the first feature level at which the cluster secret can be rotated.
-const SecretLevel = 6
-
 // maxFingerprint limits the length of a secret's fingerprint in bytes.
 const maxFingerprint = 64
 
 // A SecretRecord says which cluster secret is in use. It is zero before the first rotation.
 // The secret itself is never in the log.
 type SecretRecord struct {
-	Fingerprint string `json:"fingerprint" level:"6"`
+	Fingerprint string `json:"fingerprint"`
 	// Rotating is set while some member may still use the previous secret. All members accept both
 	// secrets during that time.
-	Rotating bool `json:"rotating,omitempty" level:"6"`
+	Rotating bool `json:"rotating,omitempty"`
 }
 
 // A RotateCommand switches all members to a new secret.
 type RotateCommand struct {
 	// From is the fingerprint in the state that the proposer saw. To is the fingerprint of the new
 	// secret.
-	From string `json:"from,omitempty" level:"6"`
-	To   string `json:"to" level:"6"`
+	From string `json:"from,omitempty"`
+	To   string `json:"to"`
 	// Nodes are the IDs of the members that have the new secret on their disks.
-	Nodes []string `json:"nodes" level:"6"`
+	Nodes []string `json:"nodes"`
 }
 
 // refuseRotating returns a refusal while a secret rotation is in progress, and otherwise nil.

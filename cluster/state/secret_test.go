@@ -7,7 +7,7 @@ import (
 
 func TestRotationRefusals(t *testing.T) {
 	settled := New()
-	settled.ClusterID, settled.Level, settled.Secret.Fingerprint = "c", SecretLevel, "a"
+	settled.ClusterID, settled.Level, settled.Secret.Fingerprint = "c", BaseLevel, "a"
 	settled.Nodes["n1"], settled.Tokens["t"] = NodeRecord{ID: "n1", Name: "lb1"}, TokenRecord{ID: "t"}
 	rotate := func(from, to string, nodes ...string) Command {
 		return Command{Rotate: &RotateCommand{From: from, To: to, Nodes: nodes}}

@@ -6,12 +6,8 @@ import (
 	"slices"
 )
 
-const (
-	// ServicesLevel is the first feature level at which nodes rank by their systemd services.
-	ServicesLevel = 8
-	// MaxServices limits State.Services.
-	MaxServices = 16
-)
+// MaxServices limits State.Services.
+const MaxServices = 16
 
 // maxServiceName leaves room for the name of the tracking unit. As a count in the pattern, it would cost each process memory.
 const maxServiceName = 200

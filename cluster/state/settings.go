@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"reflect"
 	"regexp"
 	"strconv"
 	"strings"
@@ -15,13 +14,7 @@ import (
 )
 
 const (
-	// SettingsLevel is the first feature level that has Settings.
-	SettingsLevel = 9
-	// CloudLevel is the first feature level that has Settings.Cloud and TiebreakCloud.
-	CloudLevel = 10
-	// nodePageLevel is the first feature level at which the host of Settings.StatusPage may be nodeHost.
-	nodePageLevel = 11
-	nodeHost      = "node"
+	nodeHost = "node"
 	// maxURL limits the URL of a check.
 	maxURL = 200
 	// autoHeartbeat is the configured timeout that pauses may raise.
@@ -31,55 +24,42 @@ const (
 // Settings hold for every node whose file does not say otherwise. The zero value of a field is its default.
 type Settings struct {
 	// Prefer is the name of the node that should own. The node need not be a member.
-	Prefer string `json:"prefer,omitempty" level:"9"`
+	Prefer string `json:"prefer,omitempty"`
 	// Check is a URL on the loopback. A node on which it fails ranks as if a service were down.
-	Check string `json:"check,omitempty" level:"9"`
+	Check string `json:"check,omitempty"`
 	// Require is a URL on the loopback. Only a node on which it passes may own.
-	Require string `json:"require,omitempty" level:"9"`
+	Require string `json:"require,omitempty"`
 	// NoKnock keeps the nodes from testing each other's service ports.
-	NoKnock bool `json:"no_knock,omitempty" level:"9"`
+	NoKnock bool `json:"no_knock,omitempty"`
 	// DrainProxies makes connections drain where only HAProxy or nginx is tracked. It is set when a cluster
 	// is founded, so an upgraded cluster keeps resetting them.
-	DrainProxies bool `json:"drain_proxies,omitempty" level:"9"`
+	DrainProxies bool `json:"drain_proxies,omitempty"`
 	// Drain is how long connections drain after a planned move. NoDrain overrules it and DrainProxies.
-	Drain   time.Duration `json:"drain,omitempty" level:"9"`
-	NoDrain bool          `json:"no_drain,omitempty" level:"9"`
+	Drain   time.Duration `json:"drain,omitempty"`
+	NoDrain bool          `json:"no_drain,omitempty"`
 	// StatusPage is the HOST:PORT of the status page and the metrics. The host "node" stands for each node's own address.
-	StatusPage string `json:"status_page,omitempty" level:"9"`
+	StatusPage string `json:"status_page,omitempty"`
 	// Timeout is a fixed heartbeat timeout. A Configuration with a timeout of its own clears it.
-	Timeout time.Duration `json:"timeout,omitempty" level:"9"`
+	Timeout time.Duration `json:"timeout,omitempty"`
 	// PauseResets counts how often the nodes were told to forget their recorded pauses.
-	PauseResets int `json:"pause_resets,omitempty" level:"9"`
+	PauseResets int `json:"pause_resets,omitempty"`
 	// Cloud is the provider whose API moves the addresses, such as "aws" or "aws route rtb-1". It names neither
 	// credentials nor an endpoint.
-	Cloud string `json:"cloud,omitempty" level:"10"`
+	Cloud string `json:"cloud,omitempty"`
 }
 
 // A SetCommand changes the Settings for which it has a value, so that concurrent commands do not undo each other.
 type SetCommand struct {
-	Prefer     *string        `json:"prefer,omitempty" level:"9"`
-	Check      *string        `json:"check,omitempty" level:"9"`
-	Require    *string        `json:"require,omitempty" level:"9"`
-	NoKnock    *bool          `json:"no_knock,omitempty" level:"9"`
-	Drain      *time.Duration `json:"drain,omitempty" level:"9"`
-	NoDrain    *bool          `json:"no_drain,omitempty" level:"9"`
-	StatusPage *string        `json:"status_page,omitempty" level:"9"`
+	Prefer     *string        `json:"prefer,omitempty"`
+	Check      *string        `json:"check,omitempty"`
+	Require    *string        `json:"require,omitempty"`
+	NoKnock    *bool          `json:"no_knock,omitempty"`
+	Drain      *time.Duration `json:"drain,omitempty"`
+	NoDrain    *bool          `json:"no_drain,omitempty"`
+	StatusPage *string        `json:"status_page,omitempty"`
 	// Timeout 0 is the automatic timeout, which starts again without recorded pauses.
-	Timeout *time.Duration `json:"timeout,omitempty" level:"9"`
-	Cloud   *string        `json:"cloud,omitempty" level:"10"`
-}
-
-// Level returns the feature level that the command needs.
-func (c SetCommand) Level() int {
-	level, _ := levelOf(reflect.ValueOf(c))
-	if c.servesPageOnNodes() {
-		level = max(level, nodePageLevel)
-	}
-	return max(level, SettingsLevel)
-}
-
-func (c SetCommand) servesPageOnNodes() bool {
-	return c.StatusPage != nil && strings.HasPrefix(*c.StatusPage, nodeHost+":")
+	Timeout *time.Duration `json:"timeout,omitempty"`
+	Cloud   *string        `json:"cloud,omitempty"`
 }
 
 // AppliedTo returns the settings after the command, and a refusal if they are not valid.

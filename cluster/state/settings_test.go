@@ -28,7 +28,7 @@ func TestURLOfACheckNamesOnlyTheLoopback(t *testing.T) {
 
 func TestSetChangesOnlyWhatItNames(t *testing.T) {
 	const target = "http://127.0.0.1/healthz"
-	s := founded(SettingsLevel)
+	s := founded(BaseLevel)
 	for _, step := range []struct {
 		set  SetCommand
 		want Settings
@@ -44,8 +44,5 @@ func TestSetChangesOnlyWhatItNames(t *testing.T) {
 	}
 	if _, err := s.Apply(Command{Set: &SetCommand{Check: new("http://192.0.2.1/")}}, s.Version+1); err == nil {
 		t.Error("the URL of another machine was accepted")
-	}
-	if _, err := EncodeCommand(Command{Set: &SetCommand{NoKnock: new(false)}}, SettingsLevel-1); err == nil {
-		t.Error("a cluster with an older member accepts the command")
 	}
 }

@@ -22,7 +22,7 @@ type State struct {
 	Format    int    `json:"format"`
 	ClusterID string `json:"cluster_id"`
 	// Level is the feature level that all members support; 0 means the first level.
-	Level int `json:"level,omitempty" level:"2"`
+	Level int `json:"level,omitempty"`
 	// Version is the log index of the last change.
 	Version uint64 `json:"version"`
 	// Heartbeat is the failure detection time.
@@ -37,29 +37,29 @@ type State struct {
 	Moves []Move `json:"moves,omitempty"`
 	// Groups are the ownership groups other than the default group, by ID. Holders maps an address
 	// to the group that may own it. The default group holds every address without an entry.
-	Groups  map[string]GroupRecord `json:"groups,omitempty" level:"3"`
-	Holders map[netip.Addr]Holder  `json:"holders,omitempty" level:"3"`
+	Groups  map[string]GroupRecord `json:"groups,omitempty"`
+	Holders map[netip.Addr]Holder  `json:"holders,omitempty"`
 	// Group is the ID of the ownership group that this state belongs to, or "" for the default
 	// group. ListVersion is the version of the default group's state from which Instances was
 	// copied, or 0 before the first list.
-	Group       string `json:"group,omitempty" level:"3"`
-	ListVersion uint64 `json:"list_version,omitempty" level:"3"`
+	Group       string `json:"group,omitempty"`
+	ListVersion uint64 `json:"list_version,omitempty"`
 	// Epoch is the cluster's recovery generation. Lost are the nodes that were left out of a
 	// recovery.
-	Epoch identity.Recovery `json:"epoch,omitzero" level:"4"`
-	Lost  []LostNode        `json:"lost,omitempty" level:"4"`
+	Epoch identity.Recovery `json:"epoch,omitzero"`
+	Lost  []LostNode        `json:"lost,omitempty"`
 	// Secret says which cluster secret is in use.
-	Secret SecretRecord `json:"secret,omitzero" level:"6"`
+	Secret SecretRecord `json:"secret,omitzero"`
 	// GroupDrains are the drains that apply to a single group.
-	GroupDrains []GroupDrain `json:"group_drains,omitempty" level:"6"`
+	GroupDrains []GroupDrain `json:"group_drains,omitempty"`
 	// Tiebreak is the setting for two voters, and Pair the third voter that follows from it.
-	Tiebreak Tiebreak `json:"tiebreak,omitzero" level:"7"`
-	Pair     Pair     `json:"pair,omitzero" level:"7"`
+	Tiebreak Tiebreak `json:"tiebreak,omitzero"`
+	Pair     Pair     `json:"pair,omitzero"`
 	// Services are the systemd services that a node tracks for each group for which its file names
 	// none. They are sorted.
-	Services []string `json:"services,omitempty" level:"8"`
+	Services []string `json:"services,omitempty"`
 	// Settings are what commands have set for all nodes.
-	Settings Settings `json:"settings,omitzero" level:"9"`
+	Settings Settings `json:"settings,omitzero"`
 }
 
 // A HeartbeatSetting is the failure detection time, including a change in progress. Until every
@@ -89,7 +89,7 @@ type NodeRecord struct {
 	// Witness is set for a node that votes but never owns an address.
 	Witness bool `json:"witness,omitempty"`
 	// Generation counts the moves of the identity to another machine; see identity.Incarnation.
-	Generation uint64 `json:"claim,omitempty" level:"2,drop"`
+	Generation uint64 `json:"claim,omitempty"`
 	// Drained is set if an operator has stopped the node from owning addresses.
 	Drained bool      `json:"drained,omitempty"`
 	Joined  time.Time `json:"joined"`
@@ -117,7 +117,7 @@ type Instance struct {
 	GARP      GARP      `json:"garp"`
 	// VMAC is the virtual MAC address for the addresses without Dev, on every owner. If it is "",
 	// each owner uses its own MAC address.
-	VMAC string `json:"vmac,omitempty" level:"4,drop"`
+	VMAC string `json:"vmac,omitempty"`
 }
 
 // An Address is the cluster-wide record of one virtual address. Dev and Label come from the node
@@ -130,12 +130,12 @@ type Address struct {
 	Scope    string       `json:"scope,omitempty"`
 	Label    string       `json:"label,omitempty"`
 	// Options are its vipaddr.Options, as text.
-	Options string `json:"options,omitempty" level:"4,drop"`
+	Options string `json:"options,omitempty"`
 	// VMAC is like Instance.VMAC, but for this address only.
-	VMAC string `json:"vmac,omitempty" level:"4,drop"`
+	VMAC string `json:"vmac,omitempty"`
 	// Added is set if a command added the address. A reload never removes it, even if its instance
 	// came from a file.
-	Added bool `json:"added,omitempty" level:"2,drop"`
+	Added bool `json:"added,omitempty"`
 }
 
 // GARP is the announcement schedule (keepalived.conf(5), garp_master_*).
@@ -148,8 +148,8 @@ type GARP struct {
 	GNAInterval         time.Duration `json:"gna_interval,omitempty"`
 	// Extra is an additional refresh period for addresses with a virtual MAC address. ExtraAll
 	// applies it to all addresses.
-	Extra    time.Duration `json:"extra,omitempty" level:"4,drop"`
-	ExtraAll bool          `json:"extra_all,omitempty" level:"4,drop"`
+	Extra    time.Duration `json:"extra,omitempty"`
+	ExtraAll bool          `json:"extra_all,omitempty"`
 }
 
 // A TokenRecord is the cluster's record of a join token.
@@ -181,10 +181,10 @@ type Move struct {
 	Gap time.Duration `json:"gap,omitempty"`
 	// GapLeast is the lower bound. It differs from Gap because, if only the daemon dies, the old
 	// owner's kernel serves until the lease ends.
-	GapLeast time.Duration `json:"gap_least,omitempty" level:"2,drop"`
+	GapLeast time.Duration `json:"gap_least,omitempty"`
 	// Loss marks a loss of quorum rather than a move. It is recorded when quorum returns, and At is
 	// the start of the loss. It says nothing about the current owner.
-	Loss bool `json:"loss,omitempty" level:"2"`
+	Loss bool `json:"loss,omitempty"`
 }
 
 // New returns the empty state from which a log starts.

@@ -24,7 +24,7 @@ func refusedBy(t *testing.T, err error, code string) *Refusal {
 	return r
 }
 
-// fieldsOf lists the fields of a type and of what is in it, without those with a level.
+// fieldsOf lists the fields of a type and of what is in it.
 func fieldsOf(t reflect.Type, into map[string]bool) {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
@@ -35,8 +35,9 @@ func fieldsOf(t reflect.Type, into map[string]bool) {
 		}
 		for i := range t.NumField() {
 			f := t.Field(i)
-			name := t.Name() + "." + jsonName(f)
-			if level, _ := tagOf(f); level > 1 || into[name] {
+			key, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+			name := t.Name() + "." + key
+			if !f.IsExported() || into[name] {
 				continue
 			}
 			into[name] = true
@@ -45,13 +46,12 @@ func fieldsOf(t reflect.Type, into map[string]bool) {
 	}
 }
 
-// The fields of level 1 are what the first programs know. One more without a tag would
-// be written into clusters whose members do not know it.
+// The listed fields are those that every supported release knows.
 func TestNewFieldsHaveAFeatureLevel(t *testing.T) {
 	fields := make(map[string]bool)
 	fieldsOf(reflect.TypeFor[Command](), fields)
 	fieldsOf(reflect.TypeFor[State](), fields)
-	path := filepath.Join("testdata", "level1.txt")
+	path := filepath.Join("testdata", "fields.txt")
 	have := strings.Join(slices.Sorted(maps.Keys(fields)), "\n") + "\n"
 	if *update {
 		if err := os.WriteFile(path, []byte(have), 0o644); err != nil {
@@ -65,7 +65,7 @@ func TestNewFieldsHaveAFeatureLevel(t *testing.T) {
 	known := strings.Fields(string(want))
 	for name := range fields {
 		if !slices.Contains(known, name) {
-			t.Errorf("%s is new: give it a tag level:\"%d\", or level:\"%d,drop\" if it may be left out where members are older (see FeatureLevel)", name, FeatureLevel, FeatureLevel)
+			t.Errorf("%s is new: a member at level %d would halt on it", name, BaseLevel)
 		}
 	}
 	for _, name := range known {
@@ -85,36 +85,21 @@ func founded(level int) *State {
 	return s
 }
 
-func TestCommandsWaitForTheFeatureLevel(t *testing.T) {
-	join := Command{Join: &JoinCommand{Node: NodeRecord{ID: "lb2-00000002", Name: "lb2", Address: "192.0.2.2:7946"}, Trusted: true, Level: 2}}
-	b, err := EncodeCommand(join, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if strings.Contains(string(b), `"level"`) {
-		t.Errorf("at level 1: %s", b)
-	}
-	if join.Join.Level != 2 {
-		t.Error("the caller's command was changed")
-	}
-	if b, err = EncodeCommand(join, 2); err != nil || strings.Count(string(b), `"level":2`) != 2 {
-		t.Errorf("at level 2: %s, %v", b, err)
-	}
-	type part struct {
-		New string `json:"new" level:"3"`
-	}
-	if level, field := levelOf(reflect.ValueOf(struct{ Parts []*part }{[]*part{nil, {New: "x"}}})); level != 3 || field != "new" {
-		t.Errorf("level %d of field %q, want 3 of new", level, field)
-	}
-}
-
-// A cluster is founded with all that its founder knows.
-func TestBootstrapKeepsFieldsOfNewerLevels(t *testing.T) {
-	instances := []Instance{{Name: "V", Group: DefaultGroup, VMAC: "00:00:5e:00:01:33"}}
-	for level, want := range map[int]bool{3: false, FeatureLevel: true} {
-		b, err := EncodeCommand(Command{Found: &BootstrapCommand{ClusterID: "c", Instances: instances, Level: level}}, 1)
-		if err != nil || strings.Contains(string(b), instances[0].VMAC) != want {
-			t.Errorf("level %d: %s, %v", level, b, err)
+func TestEntryCarriesTheLevelOfItsCluster(t *testing.T) {
+	for name, tt := range map[string]struct {
+		c    Command
+		want int
+	}{
+		"a change":  {Command{Settle: &struct{}{}}, 6},
+		"a raise":   {Command{Raise: &RaiseCommand{Level: BaseLevel}}, BaseLevel},
+		"bootstrap": {Command{Found: &BootstrapCommand{Level: FeatureLevel}}, FeatureLevel},
+	} {
+		b, err := EncodeCommand(tt.c, 6)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := DecodeCommand(b, 1); err != nil || got.Level != tt.want {
+			t.Errorf("%s: level %d, want %d: %v", name, got.Level, tt.want, err)
 		}
 	}
 }

@@ -61,6 +61,7 @@ func (d *Daemon) openNode(id store.Identity, external *pki.External) (err error)
 			return d.file.Config().HeartbeatLimit(cluster.AutoHeartbeatMin, cluster.AutoHeartbeatMax)
 		},
 		WantedHeartbeat: func() time.Duration { return max(d.tiebreak.WantedTimeout(), d.runners.WantedTimeout()) },
+		DelaysRaise:     d.tiebreak.DelaysRaise,
 		Predecessor:     d.predecessor(),
 		Content:         func() []state.Instance { return placement.InstancesOf(d.file.Config()) },
 		OpenRolledBack:  true,

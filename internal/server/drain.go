@@ -23,16 +23,10 @@ const (
 	keepRunning = `keep the node running; repeat this command to wait longer, or see "raftvip status"`
 )
 
-// askToDrain forwards a drain to the leader. It refuses to drain a single group if the leader may
-// be too old to support that, because such a leader would drain the whole node.
+// askToDrain forwards a drain to the leader.
 func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Done, error) {
 	if done, ok := srv.undrainAlone(in); ok {
 		return done, nil
-	}
-	if in.Group != "" {
-		if err := srv.Node.Understood(state.GroupDrainLevel); err != nil {
-			return api.Done{}, err
-		}
 	}
 	done, err := askChange(ctx, srv, api.PathDrain, in, asLeader(srv, srv.drain))
 	refusal, refused := errors.AsType[*state.Refusal](err)
@@ -116,11 +110,6 @@ func (srv *Server) setDrained(ctx context.Context, in api.DrainRequest, groups [
 	}
 	if in.Drained && !n.Drained && !in.Force {
 		if err := srv.awaitSuccessor(ctx, n, groups); err != nil {
-			return n, err
-		}
-	}
-	if in.Group != "" {
-		if err := srv.Node.RaiseLevel(ctx, state.GroupDrainLevel); err != nil {
 			return n, err
 		}
 	}

@@ -49,7 +49,7 @@ func (srv *Server) set(ctx context.Context, in api.SetRequest) (out api.SetResul
 	return out, nil
 }
 
-// admitSet runs the checks that need no trial. The level is checked here because an older leader lacks the route.
+// admitSet runs the checks that need no trial.
 func (srv *Server) admitSet(ctx context.Context, in api.SetRequest) error {
 	if _, err := in.Set.AppliedTo(state.Settings{}); err != nil {
 		return err
@@ -58,9 +58,6 @@ func (srv *Server) admitSet(ctx context.Context, in api.SetRequest) error {
 		return alone
 	}
 	if err := srv.CatchUp(ctx); err != nil {
-		return err
-	}
-	if err := srv.Node.Understood(in.Set.Level()); err != nil {
 		return err
 	}
 	s, name := srv.Node.State(), valueOf(in.Set.Prefer)
@@ -75,9 +72,6 @@ func (srv *Server) admitSet(ctx context.Context, in api.SetRequest) error {
 
 // commitSet is the leader's side of set.
 func (srv *Server) commitSet(ctx context.Context, in api.SetRequest) (api.SetResult, error) {
-	if err := srv.Node.RaiseLevel(ctx, in.Set.Level()); err != nil {
-		return api.SetResult{}, err
-	}
 	before := srv.Node.State()
 	if err := srv.Node.Apply(ctx, state.Command{Set: &in.Set}); err != nil {
 		return api.SetResult{}, err

@@ -41,9 +41,6 @@ func (srv *Server) track(ctx context.Context, in api.TrackRequest) (done api.Don
 	if err != nil {
 		return api.Done{}, err
 	}
-	if err := srv.Node.RaiseLevel(ctx, state.ServicesLevel); err != nil {
-		return api.Done{}, err
-	}
 	return done, srv.Node.Apply(ctx, state.Command{Track: &state.TrackCommand{Service: in.Service, Tracked: in.Tracked}})
 }
 

@@ -128,13 +128,28 @@ func (s *Service) usual() state.Tiebreak {
 	return state.Tiebreak{Mode: state.TiebreakLAN}
 }
 
+// lanBesidePairLevel is the feature level of the first release that accepted lan beside allowed_address_pair.
+const lanBesidePairLevel = 10
+
+// staysOnOwner reports whether the cluster is from a release that refused it lan. An upgrade must not
+// weaken such a pair's guarantee.
+func (s *Service) staysOnOwner() bool {
+	t := s.usual()
+	wasRefused := t != byCloud && !s.cfg.File().OnlyARP() && s.obstacle(t.Mode) == nil
+	return wasRefused && s.node.State().FeatureLevel() < lanBesidePairLevel
+}
+
+// DelaysRaise is for cluster.Options. The raise erases the cluster's age, so a pair that stays on owner commits that first.
+func (s *Service) DelaysRaise() bool {
+	_, paired := s.peer()
+	return paired && s.node.State().Tiebreak.Mode == state.TiebreakAuto && s.staysOnOwner()
+}
+
 // chooseDefault sets the usual setting if its test passes, and lan without an arbiter if a node has no gateway. A test that
 // fails settles nothing: the pair acts as under owner, and the test is repeated.
 func (s *Service) chooseDefault(ctx context.Context, from state.Tiebreak) error {
 	t := s.usual()
-	// Earlier releases refused lan beside allowed_address_pair. An upgrade must not weaken such a pair's guarantee.
-	wasRefused := t != byCloud && !s.cfg.File().OnlyARP() && s.obstacle(t.Mode) == nil
-	if wasRefused && s.node.State().FeatureLevel() < state.CloudLevel {
+	if s.staysOnOwner() {
 		t = state.Tiebreak{Mode: state.TiebreakOwner}
 	}
 	_, err := s.change(ctx, t, &from)

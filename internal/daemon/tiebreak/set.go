@@ -31,16 +31,6 @@ func needsTest(t state.Tiebreak) bool {
 	return t.Mode.StandsIn() || t.Mode == state.TiebreakRegister
 }
 
-func levelOf(t state.Tiebreak) int {
-	switch t.Mode {
-	case state.TiebreakCloud:
-		return state.CloudLevel
-	case state.TiebreakRouted:
-		return state.RoutedLevel
-	}
-	return state.PairLevel
-}
-
 // set serves "raftvip tiebreak set".
 func (s *Service) set(ctx context.Context, in api.TiebreakRequest) (api.Tiebreak, error) {
 	t, err := config.ParseTiebreak(in.Setting)
@@ -85,7 +75,7 @@ func (s *Service) change(ctx context.Context, t state.Tiebreak, from *state.Tieb
 	defer s.setting.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, changeWithin)
 	defer cancel()
-	if err := errors.Join(s.checkFile(t), s.node.Understood(levelOf(t))); err != nil {
+	if err := s.checkFile(t); err != nil {
 		return t, err
 	}
 	switch peer, paired := s.peer(); {
@@ -121,10 +111,7 @@ func (s *Service) commitHere(ctx context.Context, in commitRequest) (api.Done, e
 	case in.From != nil && *in.From != was:
 		return api.Done{}, state.Refuse(state.CodeMoved, "try again", "the tie-breaker was changed meanwhile")
 	case in.To == was:
-		return api.Done{}, nil // without raising the feature level
-	}
-	if err := s.node.RaiseLevel(ctx, levelOf(in.To)); err != nil {
-		return api.Done{}, err
+		return api.Done{}, nil
 	}
 	if err := s.node.Apply(ctx, state.Command{Tiebreak: &in.To}); err != nil {
 		return api.Done{}, err

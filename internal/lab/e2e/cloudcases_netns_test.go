@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -105,44 +104,5 @@ func TestCloudCaseUpgradeUnderTraffic(t *testing.T) {
 	p.gapDuring(t, "a power loss", func() {
 		must(t, errors.Join(p.Lab.LinkDown(p.b.Host), p.b.Kill()))
 		p.reaches(t, p.a.Host)
-	})
-}
-
-// A cloud block from before "fencing provider" keeps its standby silent until the operator adds that keyword.
-func TestCloudCaseUpgradeKeepsTheGuarantee(t *testing.T) {
-	p := newCloudPair(t, CloudOptions{Provider: "aws", VIP: vip4, Delay: cloudDelay, Bits: 24})
-	const release = "550391960339296e03165dcda26bc5d9f8333726" // 0.4.0, the last without fencing provider
-	old := get[string](t)(buildCommit(t.TempDir(), release, "./cmd/raftvip", "./cmd/raftvip-cloud"))
-	write := func(n *Node, lines ...string) {
-		get[string](t)(n.WriteFile("raftvip.conf", p.Block(n.Host, lines...)+
-			"vrrp_instance WEB {\n interface eth0\n virtual_ipaddress {\n "+vip4.String()+"/24 announce cloud aws private_ip\n }\n}\n"))
-	}
-	for _, n := range p.Nodes {
-		n.binary = old
-		write(n)
-	}
-	must(t, p.Found(bounded(t, time.Minute), "--force")) // the network answers all ARP
-	for _, n := range p.Nodes {
-		get[time.Duration](t)(n.Stop())
-		n.binary = binary(t)
-		must(t, n.Start())
-		owner := get[*Node](t)(p.WaitAgreed(bounded(t, time.Minute), ""))
-		p.reaches(t, owner.Host)
-		must(t, p.WaitHeldBy(bounded(t, time.Minute), owner, vip4))
-		if lo := get[string](t)(n.Host.Exec(t.Context(), "ip", "address", "show", "lo")); strings.Contains(lo, vip4.String()) {
-			t.Errorf("%s has a copy:\n%s", n.Name, lo)
-		}
-	}
-	statusSays(t, p.a, "", "tiebreak owner")
-	if doctor := get[Result](t)(p.a.Run(t.Context(), "doctor")); !strings.Contains(doctor.Stdout, "fencing provider") {
-		t.Errorf("doctor does not name the keyword: %v", doctor)
-	}
-	p.servesThrough(t, "adding the keyword, and a transfer", func() {
-		for _, n := range p.Nodes {
-			write(n, "fencing provider")
-			run(t, n, "reload")
-		}
-		statusSays(t, p.a, "healthy", "tiebreak cloud")
-		run(t, p.a, "transfer")
 	})
 }

@@ -126,9 +126,8 @@ func (f *File) Request(s *state.State, c *config.Config, force bool) (*api.Confi
 		Configuration: state.Configuration{Heartbeat: heartbeat, Instances: instances},
 		Released:      placement.Released(s.Instances, c), Force: force,
 	}
-	// A leader of an older version would ignore the ownership groups.
-	if _, err := state.EncodeCommand(state.Command{Configure: &in.Configuration}, s.FeatureLevel()); err != nil || force {
-		return in, err
+	if force {
+		return in, nil
 	}
 	judged := s
 	if len(instances)+len(in.Released) == 0 { // a file without instances leaves the cluster's unchanged
@@ -142,9 +141,6 @@ func (f *File) Request(s *state.State, c *config.Config, force bool) (*api.Confi
 	return in, placement.RefuseOlder(base, judged, placement.ContentOf(instances, heartbeat))
 }
 
-// errNotReleased is the result of asking a leader of the first release to give up the last instance.
-var errNotReleased = api.WithHint(errors.New("the leader's version cannot change this instance to vrrp only"), "upgrade all nodes first")
-
 func (f *File) propose(ctx context.Context, by Configurer, c *config.Config, force bool) ([]string, error) {
 	for i := 1; ; i++ {
 		changed, s := f.cluster.Changed(), f.cluster.LastKnownState()
@@ -156,17 +152,9 @@ func (f *File) propose(ctx context.Context, by Configurer, c *config.Config, for
 			f.noteAgreement(s, c) // the next reload may come before Follow has seen this one
 			return nil, nil
 		}
-		instances, heartbeat := in.Configuration.Instances, in.Configuration.Heartbeat
 		done, err := by.Configure(ctx, *in)
-		if err == nil && len(in.Released) > 0 && len(instances)+len(done.Changes) == 0 {
-			return nil, errNotReleased
-		}
 		if err == nil {
 			f.accepted(s, in.Configuration)
-			if len(done.Changes) == 0 { // an older leader does not report the changes
-				want := placement.Proposal(s.Instances, instances, c)
-				done.Changes = placement.Changes(placement.ContentOf(s.Instances, s.Heartbeat.Configured), placement.ContentOf(want, cmp.Or(heartbeat, s.Heartbeat.Configured)), nil)
-			}
 			return done.Changes, nil
 		}
 		if refused, ok := errors.AsType[*state.Refusal](err); !ok || refused.Code != state.CodeMoved || i == proposals {

@@ -42,18 +42,6 @@ func TestPageOnANameOfTheLoopbackGetsAWarning(t *testing.T) {
 	}
 }
 
-// The state of 0.9.0, whose level is 10, would refuse the value, and so differ from that of the other nodes.
-func TestPageOnEachNodesOwnAddressNeedsANewerLevel(t *testing.T) {
-	const levelOf090 = 10
-	for value, refused := range map[string]bool{nodeHost + ":7356": true, ":7356": false, "": false} {
-		c := state.SetCommand{StatusPage: &value}
-		_, err := state.EncodeCommand(state.Command{Set: &c}, levelOf090)
-		if (err != nil) != refused || (c.Level() > levelOf090) != refused {
-			t.Errorf("--status-page %q has level %d, and EncodeCommand returns %v; want refused: %v", value, c.Level(), err, refused)
-		}
-	}
-}
-
 func TestDrainNamesTheTimeOfAStop(t *testing.T) {
 	for drain, want := range map[Value[string]]string{
 		{Is: "25s", Source: byDefault}: "a stop or an upgrade of raftvip drains for only 3.6s, unless you set --drain 25s",

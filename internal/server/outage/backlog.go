@@ -45,7 +45,7 @@ func appendBounded[T any](all []T, next T) []T {
 	return append(all[max(len(all)+1-maxUnrecorded, 0):], next)
 }
 
-// indexOf finds a takeover in a history, or returns -1. Below state.PairLevel, a commit replaces the entry's time.
+// indexOf finds a takeover in a history, or returns -1. Below feature level 7, a commit replaces the entry's time.
 func indexOf(m state.Move, history []state.Move) int {
 	return slices.IndexFunc(history, func(h state.Move) bool {
 		if h.Group != m.Group || h.To != m.To || IsVRRP(h) {
