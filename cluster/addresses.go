@@ -240,14 +240,6 @@ func (n *Node) others(addresses []string) []string {
 	return out
 }
 
-// callLeader calls the leader. It uses the address alone if an older version gave no leader ID.
-func (n *Node) callLeader(ctx context.Context, id, address, path string, in, out any) error {
-	if id == "" {
-		return n.client.Call(ctx, address, path, in, out)
-	}
-	return n.client.CallNode(ctx, id, address, path, in, out)
-}
-
 // addressesOf returns the members' addresses in the state, by node ID.
 func addressesOf(s *state.State) map[string]string {
 	out := make(map[string]string, len(s.Nodes))

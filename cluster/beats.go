@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -30,9 +29,6 @@ const (
 func (n *Node) dialBeat(ctx context.Context, node, address string) (beat.Conn, error) {
 	conn, err := n.port.DialNode(ctx, pki.ProtoBeat, address, node)
 	if err != nil {
-		if strings.Contains(err.Error(), "no application protocol") { // crypto/tls exports no error for this
-			err = fmt.Errorf("%w: %w", beat.ErrUnsupported, err)
-		}
 		return nil, err
 	}
 	c := beat.NewConn(conn)

@@ -54,7 +54,7 @@ type Hello struct {
 	Out bool `json:"out,omitempty"`
 	// Current is set if the node has been up long enough to know of any later epoch.
 	Current bool `json:"current,omitempty"`
-	// Level is the feature level that the node supports. Versions below level 6 send 0.
+	// Level is the feature level that the node supports.
 	Level int `json:"level,omitempty"`
 }
 
@@ -80,10 +80,9 @@ type JoinRequest struct {
 	Drained bool `json:"drained,omitempty"`
 	// Clock is the joining node's wall clock.
 	Clock time.Time `json:"clock"`
-	// Level is the feature level that the node supports. 0 means the first level.
+	// Level is the feature level that the node supports.
 	Level int `json:"level,omitempty"`
 	// TestOnly makes Join ask the member to connect to Address, and nothing else. The token is not used up.
-	// The error matches errors.ErrUnsupported if the member is too old for that.
 	TestOnly bool `json:"-"`
 }
 
@@ -96,7 +95,6 @@ type JoinAnswer struct {
 	// Epoch is the recovery generation to which the node is admitted.
 	Epoch identity.Recovery `json:"epoch,omitzero"`
 	// A request with TestOnly gets only Nodes, Cloud and Instances, so that the node can test itself before it joins.
-	// A member before 0.8.0 gives none of them, and one before 1.0.0 gives Instances only with state.Settings.Cloud.
 	Cloud     string           `json:"cloud,omitempty"`
 	Instances []state.Instance `json:"instances,omitempty"`
 	// Warnings are those of the leader's Options.JoinWarnings.
@@ -123,7 +121,7 @@ type Report struct {
 	MinHeartbeat time.Duration `json:"min_heartbeat,omitempty"`
 	// Auto is what the node knows about the pauses of members.
 	Auto AutoHeartbeat `json:"auto_heartbeat,omitzero"`
-	// Level is the feature level that the node supports. 0 means the first level.
+	// Level is the feature level that the node supports.
 	Level int `json:"level,omitempty"`
 	// Run is the reporting process. At is the node's term and last log index.
 	Run identity.Incarnation `json:"run,omitzero"`

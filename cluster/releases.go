@@ -75,16 +75,12 @@ type spareClient struct {
 // block the idle connection just before the releases need it.
 func (n *Node) needsSpare() bool { return len(n.State().Groups) > 0 && !n.opts.Identity.Witness }
 
-func (n *Node) sendReleases(ctx context.Context, id, address string, all []group.Release) (err error) {
+func (n *Node) sendReleases(ctx context.Context, id, address string, all []group.Release) error {
 	client := n.client
 	if n.needsSpare() {
 		client = n.spare.client
 	}
-	if len(all) == 1 { // older versions understand only this form
-		err = client.CallNode(ctx, id, address, pathRelease, all[0], nil)
-	} else {
-		err = client.CallNode(ctx, id, address, pathReleases, all, nil)
-	}
+	err := client.CallNode(ctx, id, address, pathReleases, all, nil)
 	if err != nil {
 		n.spare.lost.Store(true)
 	}

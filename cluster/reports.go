@@ -275,7 +275,7 @@ func (n *Node) sendReport(ctx context.Context, own Report, id, address string) (
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var got reportAnswer
-	if err := n.callLeader(ctx, id, address, pathReport, own, &got); err != nil {
+	if err := n.client.CallNode(ctx, id, address, pathReport, own, &got); err != nil {
 		n.log.Debug("cannot report to the leader", "leader", address, "error", err)
 		n.notBelieved(err)
 		refused, ok := errors.AsType[*state.Refusal](err)

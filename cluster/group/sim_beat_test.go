@@ -96,15 +96,12 @@ func (n *simNet) breakConns(host string) {
 
 // beatsOf makes what sends a process's heartbeats.
 func (h *simHost) beatsOf(p *simProc, log *slog.Logger) Beats {
-	if h.ordinary {
-		return nil
-	}
 	p.beats = beat.NewSender(beat.Options{
 		Now: h.now, Log: log, Sleep: HeartbeatSleep,
 		Dial: func(ctx context.Context, _, address string) (beat.Conn, error) {
 			v, err := h.net.call(ctx, p, address, func(to *simProc) (any, error) {
-				if to.group == nil || to.host.ordinary {
-					return nil, beat.ErrUnsupported
+				if to.group == nil {
+					return nil, beat.ErrClosed
 				}
 				return to, nil
 			})

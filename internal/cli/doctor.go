@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -121,7 +120,6 @@ func examine(ctx context.Context, talk io.Writer, g *globals, members []string) 
 		r.Add(finding)
 	}
 	if alone && st.Phase == "" {
-		verdict.Complete(&st, time.Now())
 		server.AddProblems(&r, st)
 	}
 	return r, err

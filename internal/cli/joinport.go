@@ -110,8 +110,6 @@ func (p portTest) inward(callBack func() error) error {
 	err = callBack()
 	refusal, refused := errors.AsType[*state.Refusal](err)
 	switch {
-	case errors.Is(err, errors.ErrUnsupported):
-		return p.judgeRules()
 	case refused && refusal.Code == cluster.CodeUnreachable:
 		return p.explain(err)
 	case refused && refusal.Code == state.CodeExpiredToken: // the leader's clock decides that
@@ -128,18 +126,6 @@ func (p portTest) whileListening(callBack func() error) error {
 	}
 	defer ln.Close()
 	return callBack()
-}
-
-// judgeRules replaces the test with a member that is too old for it.
-func (p portTest) judgeRules() error {
-	switch rules := closedPorts(p.own, p.member); {
-	case len(rules) == 0:
-	case rules[0].Certain:
-		return p.explain(fmt.Errorf("%s could not connect to this node", p.member))
-	default:
-		fmt.Fprintf(p.talk, "warning: %s\nhint: %s\n", rules[0].Seen(), rules[0].Do())
-	}
-	return nil
 }
 
 // explain adds the cause and the fix to the member's failure to connect.

@@ -105,10 +105,9 @@ func askStatus(cmd *cobra.Command, g *globals, group string) (st api.Status, err
 	return st, err
 }
 
-// judge completes the status of an older daemon, and limits it to a group if one is named.
-// Either step can write a new verdict, whose times people read in their own zone.
+// judge limits the status to a group if one is named. That can write
+// a new verdict, whose times people read in their own zone.
 func judge(st *api.Status, group string, asJSON bool) error {
-	verdict.Complete(st, time.Now())
 	err := keepGroup(st, group)
 	if !asJSON {
 		display.Each(st, display.LocalizeTimes)

@@ -172,13 +172,3 @@ func (v *Vote) Alarm() {
 		wait.Notify(c)
 	}
 }
-
-// SkipHold does nothing.
-//
-// Deprecated: the start-up hold covers all leases. Other programs can reach this method through package group.
-func (*Vote) SkipHold() {}
-
-// SkipsHold returns false.
-//
-// Deprecated: see SkipHold.
-func (*Vote) SkipsHold() bool { return false }

@@ -58,17 +58,6 @@ func (f Filed) FileOf(removals []Removal) string {
 	return cmp.Or(f.Elsewhere[name], f.Path)
 }
 
-// FiledAsIn describes a file of which only the addresses are known, as if its names were the cluster's.
-func FiledAsIn(have []state.Instance, addresses []netip.Addr) Filed {
-	f := Filed{Instances: make(map[string][]netip.Addr)}
-	for _, in := range have {
-		if ips := slices.DeleteFunc(ipsOf(in.Addresses), func(ip netip.Addr) bool { return !slices.Contains(addresses, ip) }); len(ips) > 0 {
-			f.Instances[in.Name] = ips
-		}
-	}
-	return f
-}
-
 // Addresses returns those of all instances, in no order.
 func (f Filed) Addresses() (all []netip.Addr) {
 	for _, ips := range f.Instances {

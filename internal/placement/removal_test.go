@@ -46,11 +46,3 @@ func TestEditKeepsWhatAnotherFileHas(t *testing.T) {
 		}
 	}
 }
-
-func TestFileOfAnOlderReleaseHoldsTheInstancesOfItsAddresses(t *testing.T) {
-	cluster := sketched("A:1 B:2")
-	held := FiledAsIn(cluster, ipsOf(cluster[0].Addresses)).Holds(Removals(cluster, sketched("C:1")))
-	if len(held) != 1 || held[0].From.Name != "A" || !held[0].Whole {
-		t.Errorf("it holds %+v", held)
-	}
-}

@@ -45,7 +45,7 @@ func (srv *Server) askIndex(ctx context.Context) (index uint64, err error) {
 		}
 	}
 	if _, refused := errors.AsType[*state.Refusal](err); !refused {
-		err = errors.New("the leader does not answer, or runs an older version")
+		err = errors.New("the leader does not answer")
 	}
 	return 0, err
 }

@@ -54,8 +54,8 @@ type GroupView struct {
 // defaultGroup returns the default group, whose leader leads the cluster.
 func (srv *Server) defaultGroup() GroupView { return srv.Daemon.Groups()[0] }
 
-// named returns the group's ID for a request to another member. It is "" for the default group, so
-// that versions without other groups understand the request.
+// named returns the group's ID for a request to another member. It is "" for the default group, as
+// 1.1.0 sends it.
 func (t GroupView) named() string {
 	if t.ID == state.DefaultGroup {
 		return ""

@@ -43,11 +43,7 @@ func TestDifferentLANs(t *testing.T) {
 			[]node{besideWitness(lb1), besideWitness(lb2), {"witness", "10.98.0.13", has()}},
 			api.Warning, `there first (docs/cards.md); then allow raftvip's port on it, write "advertise 192.0.2.12" in the raft block of lb2,`,
 		},
-		"another port": {[]node{lb1, {"lb2", "10.98.0.12:7400", lb2.report}}, degraded, `write "advertise 192.0.2.12:7400" in`},
-		"a peer of 0.7.0": {
-			[]node{lb1, {"lb2", "10.98.0.12", clientpath.Report{Unadvertised: netip.MustParseAddr("192.0.2.12")}}},
-			degraded, `either "advertise 10.98.0.11" in the raft block of lb1, or "advertise 192.0.2.12" in that of lb2`,
-		},
+		"another port":                    {[]node{lb1, {"lb2", "10.98.0.12:7400", lb2.report}}, degraded, `write "advertise 192.0.2.12:7400" in`},
 		"lb2 restarts its network":        {nodes: []node{lb1, {"lb2", "10.98.0.12", has()}}},
 		"lb2 has moved since its report":  {nodes: []node{lb1, {"lb2", "192.0.2.12", lb2.report}}},
 		"three nodes":                     {[]node{lb1, lb2, {"lb3", "192.0.2.13", has(on("lb2", "10.98.0.13"))}}, api.Warning, moveLb2},

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -18,10 +17,9 @@ import (
 )
 
 const (
-	// pathFiled asks a member for its placement.Filed. Releases before 0.6.0 know only pathFiledAddresses.
-	pathFiled          = "/v1/filed"
-	pathFiledAddresses = "/v1/filed-addresses"
-	filedWithin        = 3 * time.Second
+	// pathFiled asks a member for its placement.Filed.
+	pathFiled   = "/v1/filed"
+	filedWithin = 3 * time.Second
 )
 
 // Pending explains the removals in an operator's reload that must wait for the owner's file. The owner
@@ -115,11 +113,6 @@ func (srv *Server) askAbout(ctx context.Context, s *state.State, n state.NodeRec
 	}
 	var filed placement.Filed
 	err := srv.Node.Call(ctx, n.Address, pathFiled, struct{}{}, &filed)
-	if errors.Is(err, errors.ErrUnsupported) {
-		var addresses []netip.Addr
-		err = srv.Node.Call(ctx, n.Address, pathFiledAddresses, struct{}{}, &addresses)
-		filed = placement.FiledAsIn(s.Instances, addresses)
-	}
 	if err != nil {
 		return objection{member: n, held: slices.DeleteFunc(removals, placement.Removal.OnlyMoves), err: err}
 	}

@@ -29,8 +29,7 @@ func (srv *Server) foreseePreference(name string, trials []trial) (notes, warnin
 		if i < 0 || len(t.State().Instances) == 0 {
 			continue
 		}
-		// An older node lists no groups, but names a file that wins.
-		raised := slices.Contains(trials[i].Raised, t.ID) || len(trials[i].Conflicts) == 0
+		raised := slices.Contains(trials[i].Raised, t.ID)
 		preferred, nodes := srv.withPreference(t, trials[i].node.ID, raised)
 		for _, n := range nodes {
 			if n.ID != preferred.ID && !n.Witness && n.Priority >= preferred.Priority {

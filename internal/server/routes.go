@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
-	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -36,7 +35,6 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	})
 	api.HandlePeer(node, pathOutage, srv.acceptOutage)
 	api.HandlePeer(node, pathFiled, func(context.Context, struct{}) (placement.Filed, error) { return srv.File.Filed(), nil })
-	api.HandlePeer(node, pathFiledAddresses, func(context.Context, struct{}) ([]netip.Addr, error) { return srv.File.Filed().Addresses(), nil })
 	api.Handle(control, api.PathLeave, srv.LeaveCluster)
 	api.Handle(control, api.PathPlan, func(ctx context.Context, _ struct{}) (api.RecoveryPlan, error) { return srv.recoveryPlan(ctx) })
 	api.Handle(control, api.PathRecover, srv.recoverHere)

@@ -84,11 +84,6 @@ func (srv *Server) findServiceProblems(found *verdict.List, s *state.State) {
 		return
 	}
 	srv.findWrappers(found, s)
-	for _, r := range srv.Node.Reports() {
-		if n, ok := s.Nodes[r.NodeID]; ok && !n.Witness && r.Level < state.ServicesLevel {
-			found.Add(verdict.ServiceIgnored, n.Name, "%s runs an older raftvip, which keeps or takes the addresses although a tracked service is down", n.Name)
-		}
-	}
 }
 
 // findFailedServers names the untracked services that a node would need as the owner, and that have failed there.

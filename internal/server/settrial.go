@@ -145,7 +145,7 @@ func refuseStrangers(trials []trial) error {
 	var all announce.Trial
 	for _, t := range trials {
 		if len(t.Provider.Self) == 0 {
-			return nil // the holder may be this node, which is absent or runs an older version
+			return nil // the holder may be this node, which is absent
 		}
 		all.Self, all.Held = append(all.Self, t.Provider.Self...), append(all.Held, t.Provider.Held...)
 	}

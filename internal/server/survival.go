@@ -69,7 +69,6 @@ func (srv *Server) tolerates(st api.Status, silent []string) *int {
 				r.owners++
 			}
 		}
-		r.able = min(r.able, st.Cluster.Reachable)   // an older leader does not name the silent voters
 		if st.Tiebreak != nil && st.Tiebreak.Ready { // either node can obtain the third vote, or stand in
 			r.voters, r.able = r.voters+1, r.able+1
 		}

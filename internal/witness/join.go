@@ -61,7 +61,7 @@ func (r *root) join(ctx context.Context, in api.WitnessAdd, s Settings, running 
 	req := cluster.JoinRequest{NodeID: id.NodeID, Name: id.Name, Address: id.Chosen, Witness: true, Replace: in.Replace, Clock: time.Now()}
 	req.TestOnly = running // only a witness that runs can be reached
 	got, secret, err := via.join(ctx, member, token, external, req)
-	if passed := err == nil || errors.Is(err, errors.ErrUnsupported); running && passed {
+	if running && err == nil {
 		beside := req
 		if beside.Address = advertise.Beside(via.addresses, id, file, got.Nodes, nil); beside.Address != "" {
 			if _, _, err := via.join(ctx, member, token, external, beside); err == nil {

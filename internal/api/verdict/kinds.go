@@ -93,7 +93,6 @@ var (
 	serviceFull        = kind("service-full", degraded, 0, noFix)
 	PortTranslated     = kind("port-translated", degraded, 0, noFix, serviceDown)
 	portClosed         = kind("port-closed", degraded, 0, noFix, serviceDown)
-	ServiceIgnored     = kind("service-ignored", degraded, 0, hint.Plain("upgrade raftvip on NODE"))
 	checkFails         = kind("check-fails", degraded, 0, noFix)
 	masterHookFailed   = kind("notify-master-failed", degraded, 0, rerunHook)
 	masterHookPending  = kind("notify-master-pending", degraded, 0, hint.Plain("if it starts the service, clients wait").Run("to see the hooks, run on each node", "raftvip status --verbose"), masterHookFailed)
@@ -170,7 +169,6 @@ var (
 	masterHookSlow      = kind("notify-master-slow", warning, 0, noFix, masterHookFailed)
 	hookRunsLong        = kind("hook-runs-long", warning, 0, hint.Plain("later hooks and preemption wait for it; if it hangs, end its process and set hook_timeout"))
 	guardWarning        = kind("guard-warning", warning, 0, noFix, guardOff)
-	olderDaemon         = kind("older-daemon-warning", warning, 0, noFix)
 )
 
 // codes lists the codes of the kinds in the order of the table.

@@ -73,10 +73,6 @@ func TestFirstLineSaysWhoServes(t *testing.T) {
 		if Judge(&st, time.Now(), nil); st.Health.String() != want {
 			t.Errorf("got  %s\nwant %s", st.Health, want)
 		}
-		st.Health.Summary = "" // as from 1.0
-		if Complete(&st, time.Now()); st.Health.String() != want {
-			t.Errorf("from an older daemon: got %s\nwant %s", st.Health, want)
-		}
 	}
 }
 

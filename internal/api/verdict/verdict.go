@@ -76,23 +76,6 @@ func sameSubject(a, b api.Problem) bool {
 	return (a.Node == "" || b.Node == "" || a.Node == b.Node) && (!a.Address.IsValid() || !b.Address.IsValid() || a.Address == b.Address)
 }
 
-// Complete judges the status of an older daemon, which sends no summary, or even its warnings as text and no problems.
-func Complete(st *api.Status, now time.Time) {
-	if st.Problems != nil {
-		if st.Health.Summary == "" {
-			st.Health.Summary = (&judge{Status: st}).summary()
-		}
-		return
-	}
-	var sent List
-	for _, text := range st.Warnings {
-		sent.Add(olderDaemon, "", "%s", text)
-	}
-	Judge(st, now, nil)
-	st.Problems = append(slices.DeleteFunc(st.Problems, func(p api.Problem) bool { return p.Severity == warning }), sent...)
-	summarize(st)
-}
-
 // Narrow drops the problems that concern only other groups than the named one.
 func Narrow(st *api.Status, group string) {
 	st.Problems = slices.DeleteFunc(st.Problems, func(p api.Problem) bool { return len(p.Groups) > 0 && !slices.Contains(p.Groups, group) })

@@ -2,7 +2,6 @@ package verdict
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"os"
@@ -314,7 +313,7 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 	}
 	// The unexported kinds are those that the rules find.
 	for _, row := range regexp.MustCompile(`\t[a-z]\w+ += kind\("([^"]+)"`).FindAllStringSubmatch(read(t, "kinds.go"), -1) {
-		if !seen[row[1]] && row[1] != olderDaemon.code {
+		if !seen[row[1]] {
 			t.Errorf("no case has the problem %s", row[1])
 		}
 	}
@@ -333,34 +332,6 @@ func TestNarrowKeepsTheProblemsOfOneGroup(t *testing.T) {
 		if codesOf(st) != want || len(st.Warnings) != len(st.Problems) || (st.Health.State == api.Healthy) != (group == "db") {
 			t.Errorf("group %s: [%s] %s, want [%s]", group, codesOf(st), st.Health, want)
 		}
-	}
-}
-
-func TestCompleteJudgesOnlyTheStatusOfAnOlderDaemon(t *testing.T) {
-	sent := func(st api.Status) (got api.Status) {
-		t.Helper()
-		b, err := json.Marshal(st)
-		if err == nil {
-			err = json.Unmarshal(b, &got)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		Complete(&got, time.Now())
-		return got
-	}
-	old := healthy()
-	old.Groups[0].Owner, old.Guard.Warnings, old.Warnings = "", []string{"weak"}, []string{"slow disk", "weak"}
-	want := []string{"no node serves 192.0.2.10: WHY", "slow disk", "weak"}
-	if got := sent(old); ExitCode(got.Problems) != 5 || got.Health.State != api.Outage || !slices.Equal(got.Warnings, want) {
-		t.Errorf("older daemon: %s, %+v", got.Health, got.Problems)
-	}
-	// The daemon's clock decides whether a conflict is over.
-	current := healthy()
-	Judge(&current, time.Now(), nil)
-	current.Nodes[0].Claims = []api.Claim{{Last: time.Now()}}
-	if got := sent(current); len(got.Problems) > 0 {
-		t.Errorf("a status without problems was judged again: %+v", got.Problems)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/announce"
@@ -115,7 +114,7 @@ func (s *Service) testCloud(ctx context.Context) pair.Preflight {
 	return s.cloudPreflight(announcers)
 }
 
-// errSingleWriter is an obstacle that the operator must not remove. Releases up to 0.6.0 recognise it by its wording.
+// errSingleWriter is an obstacle that the operator must not remove.
 var errSingleWriter = errors.New(singleWriterText)
 
 const (
@@ -124,9 +123,9 @@ const (
 	causeSingleWriter = "single_writer"
 )
 
-// needsRegister reports whether a test has failed with errSingleWriter. An older node sends only the text.
+// needsRegister reports whether a test has failed with errSingleWriter.
 func needsRegister(p pair.Preflight) bool {
-	return p.Cause == causeSingleWriter || strings.HasSuffix(p.Fault, singleWriterText)
+	return p.Cause == causeSingleWriter
 }
 
 // obstacle returns why the way in which the addresses reach this node rules out a tie-breaker, or nil.

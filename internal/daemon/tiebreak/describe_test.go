@@ -57,7 +57,6 @@ func TestDescribe(t *testing.T) {
 func TestSingleWriterIsRecognisedByCodeOrOldWording(t *testing.T) {
 	for _, err := range []error{
 		&state.Refusal{Cause: causeSingleWriter, Message: "any wording"},
-		&state.Refusal{Message: "fencing fast or strict marks a single writer, which needs a register"},
 	} {
 		f := healthy(state.TiebreakOwner)
 		f.choosing, f.status.Peer.Preflight = true, pair.PreflightOf(0, err)

@@ -1,7 +1,6 @@
 package clientpath
 
 import (
-	"net/netip"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -17,19 +16,8 @@ func (w *Watcher) otherLANs(s *state.State) []advertise.OtherLAN {
 	return slices.DeleteFunc(slices.Clone(w.lastLANs), func(l advertise.OtherLAN) bool { return !slices.Contains(before, l) })
 }
 
-// unadvertised returns the value of Report.Unadvertised.
-func unadvertised(s *state.State, lans []advertise.OtherLAN) netip.Addr {
-	if len(s.Nodes) != 2 || len(lans) == 0 {
-		return netip.Addr{}
-	}
-	return lans[0].Own
-}
-
 // OnLANOf returns the reporting node's address on the LAN that a member advertises, if it advertises another LAN itself.
 func (r Report) OnLANOf(member string) (_ advertise.OtherLAN, found bool) {
-	if len(r.OtherLANs) == 0 {
-		return advertise.OtherLAN{Member: member, Own: r.Unadvertised}, r.Unadvertised.IsValid()
-	}
 	i := slices.IndexFunc(r.OtherLANs, func(l advertise.OtherLAN) bool { return l.Member == member })
 	if i < 0 {
 		return advertise.OtherLAN{}, false

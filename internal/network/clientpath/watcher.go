@@ -26,10 +26,8 @@ type Report struct {
 	Losses []Loss         `json:"losses,omitempty"`
 	// OtherLANs are the members' LANs that this node is on and does not advertise.
 	OtherLANs []advertise.OtherLAN `json:"other_lans,omitempty"`
-	// Unadvertised is the address of OtherLANs in a pair. 0.7.0 sends and reads only this field.
-	Unadvertised netip.Addr   `json:"unadvertised,omitzero"`
-	Cards        cards.Report `json:"cards,omitzero"`
-	Detours      []Detour     `json:"detours,omitempty"`
+	Cards     cards.Report         `json:"cards,omitzero"`
+	Detours   []Detour             `json:"detours,omitempty"`
 	// Untranslated is set if a member has a detour to this node, and NAT cannot be the reason: this node has both the
 	// address of the detour and the advertised one.
 	Untranslated bool `json:"untranslated,omitempty"`
@@ -109,7 +107,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		s := w.Cluster.LastKnownState()
 		lans := w.otherLANs(s)
 		w.report.Store(&Report{
-			Routes: w.routes(s), Losses: w.losses(s), OtherLANs: lans, Unadvertised: unadvertised(s, lans), Cards: w.Cards(ctx),
+			Routes: w.routes(s), Losses: w.losses(s), OtherLANs: lans, Cards: w.Cards(ctx),
 			Detours: w.detours(s), Untranslated: w.untranslated(s), DownLink: w.DownLink(),
 		})
 	}

@@ -82,9 +82,6 @@ func pairTagOf(key, body []byte, nodes [2]string) []byte {
 
 // tagsOf returns what follows the body of an advertisement with these flags.
 func (f flags) tagsOf(key, body []byte, nodes [2]string) []byte {
-	if !f.has(named) {
-		return tagOf(key, body)
-	}
 	return slices.Concat(tagOf(key, body), pairTagOf(key, body, nodes))
 }
 

@@ -26,20 +26,6 @@ func TestFormatOfAnAdvertisement(t *testing.T) {
 	}
 }
 
-func TestAdvertisementNamesItsPairAndOlderVersionsReadIt(t *testing.T) {
-	sealed, keys := namedExample.seal(key, nodes), [][]byte{key}
-	if _, ok := openAdvert(sealed, keys, [2]string{"a-1", "c-3"}); ok {
-		t.Error("another pair reads it")
-	}
-	// An older version checks the first tag, and takes the rest for padding.
-	if end := headLen + entryLen; !slices.Equal(sealed[end:end+tagLen], tagOf(key, sealed[:end])) {
-		t.Error("an older version refuses it")
-	}
-	if got, ok := openAdvert(example.seal(key, [2]string{}), keys, nodes); !ok || !reflect.DeepEqual(got, example) {
-		t.Errorf("that of an older version is read as %+v, %t", got, ok)
-	}
-}
-
 func TestOnlyWholeAuthenticAdvertisementsAreRead(t *testing.T) {
 	sealed, keys := namedExample.seal(oldKey, nodes), [][]byte{key, oldKey}
 	if got, ok := openAdvert(append(slices.Clone(sealed), 0, 0), keys, nodes); !ok || !reflect.DeepEqual(got, namedExample) {

@@ -1,7 +1,5 @@
 package lan
 
-import "slices"
-
 // This file sends and receives the advertisements of the loop.
 
 // listenForPackets opens the sockets that see every packet, which an owner with a healthy peer is spared.
@@ -22,10 +20,7 @@ func (l *loop) receive(it iteration) (replies bool) {
 		a, ok := openAdvert(payload, l.cfg.Keeper.AdvertKeys(), it.status.Pair.Nodes)
 		sender := senderOf(frame).String()
 		reflected := a.has(fromLower) == it.lower()
-		// An older version names no pair, so only the sender of its broadcast tells it from another pair.
-		stranger := it.known.peer.MACs != nil && !slices.Contains(it.known.peer.MACs, sender)
-		foreign := !a.has(named) && via == byBroadcast && stranger
-		if !ok || reflected || foreign {
+		if !ok || reflected {
 			return
 		}
 		if l.hear(it.now, a) {

@@ -49,7 +49,6 @@ func (l *loop) peerState(it iteration) peerState {
 		mutual:     mutual,
 		credible:   mutual || l.hearsPeer(it) && l.peer.has(connected),
 		stranded:   l.peer.has(cutOff) && l.cfg.onLink(it.known.gateway.Link, l.addrOf(it.status.PeerID)),
-		legacy:     it.known.peer.MACs != nil && !it.known.peer.Advertises && !l.hearsPeer(it),
 		advertises: l.heardAt != 0 && it.now-l.heardAt < provenFor && l.process == it.status.PeerProcess,
 	}
 }
@@ -91,9 +90,7 @@ func (l *loop) inputOf(it iteration, g watched, in input, seen []neighborFrame) 
 	case role.Lapsed:
 		in.own.priority = math.MaxUint16 // it still has the connections, so a peer that has just returned waits
 	}
-	// Only answers hold back a peer that knows no advertisements.
-	mustAnswer := in.legacy && len(g.targets) > 0
-	in.answers = role.Answers || role.Owning && !mustAnswer
+	in.answers = role.Answers || role.Owning
 	// A group without addresses needs a lease only on its leader, which would otherwise step down.
 	needsLease := len(g.targets) > 0 || v.Leading && !v.Serves
 	missesOwner := v.Quiet() || v.Bound <= 0
@@ -108,7 +105,6 @@ func (l *loop) inputOf(it iteration, g watched, in input, seen []neighborFrame) 
 		for _, f := range seen {
 			if f.of(t) && in.heeds(f) && l.mayBePeer(it, f) {
 				in.claimed, in.probed = in.claimed || !f.probe, in.probed || f.probe
-				in.wanted = in.wanted || f.probe && !g.owner.Answers(t.Addr)
 			}
 		}
 	}

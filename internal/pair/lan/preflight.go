@@ -210,9 +210,7 @@ func (w *Watcher) preflight(ctx context.Context, abandon context.CancelFunc, s p
 			k.unheard = nil
 		}
 	})
-	if unheard && advertised && !t.peer.Beacons {
-		err = nil // an older peer cannot show on which link its advertisements pass
-	} else if unheard && !filtered {
+	if unheard && !filtered {
 		err = fmt.Errorf("clients on %s may not reach one of the nodes, so check both switch ports: %w", link, err)
 	}
 	result = pair.Preflight{Forwards: forwards, Remark: t.stranger, Guest: w.guestPort(gateway, t.peer)}

@@ -55,14 +55,12 @@ type peerState struct {
 	mutual, credible bool
 	// stranded means that the peer has lost the gateway on the link of the heartbeats.
 	stranded bool
-	// advertises means that the peer's advertisements are known to arrive, and legacy that its
-	// version sends none.
-	advertises, legacy bool
+	// advertises means that the peer's advertisements are known to arrive.
+	advertises bool
 	// contested means that the peer stands in, according to its replies to this leader's heartbeats.
 	contested bool
-	// Since the last iteration, the peer has answered for an address (claimed), has probed for one
-	// (probed), or has probed for one that this node does not serve (wanted).
-	claimed, probed, wanted bool
+	// Since the last iteration, the peer has answered for an address (claimed), or has probed for one.
+	claimed, probed bool
 }
 
 // outranked reports whether the peer should have the group if both nodes want it.
@@ -218,9 +216,6 @@ func (c contest) keep(in input) (contest, actions) {
 	c.probedAt = cmp.Or(c.probedAt, in.now)
 	if in.answers {
 		c.tookAt = 0
-	}
-	if in.legacy && in.wanted && in.own.missing > 0 {
-		c.pauseUntil = in.now + 3*in.promise // such a peer may take the group on the silence of these addresses
 	}
 	c.leaseState = c.observe(in)
 	a := actions{state: serving, yield: c.yields(in)}

@@ -121,7 +121,6 @@ func TestWhenAnOwnerYields(t *testing.T) {
 			input{own: entry{missing: 1}, peerState: peerState{peer: entry{state: ready}, mutual: true, credible: true}}, timeout / 2,
 		},
 		"the same, but it does not hear":            {input{own: entry{missing: 1}, peerState: peerState{peer: entry{state: ready}, credible: true}}, never},
-		"an old peer probes for the rest":           {input{own: entry{missing: 1}, peerState: peerState{legacy: true, wanted: true}}, timeout / 2},
 		"a second owner wins the tie":               {input{peerState: peerState{peer: entry{state: serving}, credible: true}}, timeout / 2},
 		"a second owner loses it and does not stop": {input{lower: true, peerState: peerState{peer: entry{state: serving}, credible: true}}, timeout},
 		"a second owner receives nothing":           {input{connected: true, peerState: peerState{peer: entry{state: serving, priority: 1}}}, never},

@@ -89,10 +89,7 @@ var ownerRows = map[string]func(*moment){
 		m.peerSays(serving)
 		m.carrier.noGateway, m.peer.priority = true, 1
 	},
-	"a credible peer is about to take over, and does not hear this node": func(m *moment) { m.peerSays(taking); m.credible, m.lower = true, true },
-	"a peer without advertisements probes for an instance that this node cannot serve": func(m *moment) {
-		m.legacy, m.wanted, m.own.missing = true, true, 1
-	},
+	"a credible peer is about to take over, and does not hear this node":            func(m *moment) { m.peerSays(taking); m.credible, m.lower = true, true },
 	"no advertisements arrive, and the peer replies as a stand-in":                  func(m *moment) { m.contested, m.lower = true, true },
 	"no advertisements arrive, and a peer with the lower ID answers for an address": func(m *moment) { m.claimed = true },
 	"no advertisements arrive, and a peer with the higher ID keeps answering":       func(m *moment) { m.claimed, m.lower = true, true },

@@ -2,7 +2,6 @@ package outage
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"time"
 
@@ -50,8 +49,7 @@ func (r *recorder) offer(ctx context.Context, t Group, all []outage) (pending bo
 		if !o.over(time.Now().Add(-offerAfter)) {
 			return true
 		}
-		err := r.Offer(ctx, t.Leader, o.offer())
-		if err != nil && !errors.Is(err, errors.ErrUnsupported) { // releases before 0.6.0 take no offers
+		if r.Offer(ctx, t.Leader, o.offer()) != nil {
 			return true
 		}
 		r.offered[t.ID] = o.until

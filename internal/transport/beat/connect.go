@@ -79,9 +79,6 @@ func (s *Sender) dialLocked(p *pair, now time.Duration) {
 			return
 		}
 		p.notBefore = s.o.Now() + dialPause
-		if errors.Is(err, ErrUnsupported) {
-			p.ordinary = s.o.Now() + ordinaryFor
-		}
 		if p.conn == nil {
 			s.breakLocked(p)
 		}

@@ -110,10 +110,6 @@ func TestDatagramsKeepTheLeaseUnderLoss(t *testing.T) {
 		if !l.sender.Unreachable("b") {
 			t.Error("a voter without TCP counts as reachable")
 		}
-		l.sender.RequireStreams()
-		if path := l.sender.Path("b"); path != "" {
-			t.Errorf("a leader that must hand over still uses %s", path)
-		}
 	})
 }
 

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// Unreachable reports whether a node that supports beats has no working stream, although Warm or
+// Unreachable reports whether a node has no working stream, although Warm or
 // Exchange has asked for one. The log needs TCP, so datagrams do not count.
 func (s *Sender) Unreachable(node string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p, now := s.pairs[node], s.o.Now()
-	return p != nil && now >= p.ordinary && (p.conn == nil || p.paths.stream.silentFor(s.patience(), now))
+	return p != nil && (p.conn == nil || p.paths.stream.silentFor(s.patience(), now))
 }
 
 // Path returns how beats reach a node: "udp", "tcp", or "" if that is unknown.
@@ -59,17 +59,4 @@ func (s *Sender) RequireStreamsFor(groups []GroupTerm) {
 func (s *Sender) withheldLocked(p *pair, group GroupTerm, now time.Duration) bool {
 	named := func(l GroupTerm) bool { return l.Group == group.Group && l.Term <= group.Term }
 	return slices.ContainsFunc(s.needTCP, named) && p.paths.stream.silentFor(s.patience(), now)
-}
-
-// RequireStreams closes the connections on which only datagrams are answered. That affects all
-// groups, unlike RequireStreamsFor.
-func (s *Sender) RequireStreams() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, p := range s.pairs {
-		if p.paths.stream.silentFor(s.patience(), s.o.Now()) {
-			s.breakLocked(p)
-		}
-		p.paths.stream.used = false // the next beat probes it, for the next call
-	}
 }

@@ -19,8 +19,6 @@ var (
 	ErrNotLed = errors.New("this node no longer leads the group in that term")
 	// ErrClosed means that the sender is closed.
 	ErrClosed = errors.New("the sender of coalesced heartbeats is closed")
-	// ErrUnsupported is returned by Options.Dial for a node that does not support beats.
-	ErrUnsupported = errors.New("the node does not support coalesced heartbeats")
 )
 
 const (
@@ -30,12 +28,10 @@ const (
 	// askedFor is for how many intervals a group stays listed after it has asked for a
 	// heartbeat. Beats from a live node must not hide a group that hangs.
 	askedFor = 2
-	// dialPause is the time between two attempts to connect to a node. ordinaryFor is the time
-	// until a node without support for beats is tried again.
+	// dialPause is the time between two attempts to connect to a node.
 	dialPause = 100 * time.Millisecond
 	// idleFor is how long a stream may be idle before it is probed.
-	idleFor     = 10 * time.Second
-	ordinaryFor = 10 * time.Second
+	idleFor = 10 * time.Second
 	// maxOutstanding limits the unanswered beats on a connection.
 	maxOutstanding = 16
 	// fewGroups is how many groups a beat can list without allocating.
@@ -147,7 +143,7 @@ func (s *Sender) Warm(node, address string) {
 	now := s.o.Now()
 	p := s.pairLocked(node, address)
 	switch {
-	case s.closed || now < p.ordinary || now < p.notBefore:
+	case s.closed || now < p.notBefore:
 	case p.conn == nil:
 		s.dialLocked(p, now)
 	case len(p.outstanding) > 0 && now-p.outstanding[0].at > s.patience():
@@ -182,7 +178,6 @@ type pair struct {
 	dialing       bool
 	dialled       time.Duration // when the last dial began
 	notBefore     time.Duration // earliest time of the next dial
-	ordinary      time.Duration // until then, ordinary heartbeats are required
 	newest        sent
 	message       []byte // newest, encoded; never overwritten, because a Conn may keep it
 	outstanding   []sent // oldest first
@@ -231,7 +226,7 @@ func (s *Sender) Exchange(group, node, address string, term uint64) (Result, err
 	}
 	now := s.o.Now()
 	p := s.pairLocked(node, address)
-	if now < p.ordinary || s.withheldLocked(p, GroupTerm{group, term}, now) {
+	if s.withheldLocked(p, GroupTerm{group, term}, now) {
 		s.mu.Unlock()
 		return Result{}, ErrSendAlone
 	}

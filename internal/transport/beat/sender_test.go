@@ -336,35 +336,6 @@ func TestVoterResultsReachTheLeader(t *testing.T) {
 	})
 }
 
-func TestSenderFallsBackForAVersionWithoutBeats(t *testing.T) {
-	run(t, func(t *testing.T) {
-		l := newLab(t, "b")
-		defer l.end()
-		g, v := &leader{term: 3}, l.voters["b"]
-		l.sender.Follow("g", g)
-		v.mu.Lock()
-		v.dial = ErrUnsupported
-		v.mu.Unlock()
-		v.conns[0].Close() // it was replaced by an older one
-		synctest.Wait()
-		began := l.now()
-		for l.now()-began < ordinaryFor {
-			if _, err := l.sender.Exchange("g", "b", "b", 3); !errors.Is(err, ErrSendAlone) {
-				t.Error(err)
-			}
-			time.Sleep(pace)
-		}
-		v.mu.Lock()
-		v.dial = nil // it was replaced by a newer one
-		v.mu.Unlock()
-		time.Sleep(dialPause)
-		l.warm()
-		if _, err := l.sender.Exchange("g", "b", "b", 3); err != nil {
-			t.Error(err)
-		}
-	})
-}
-
 func TestStoppingTheSenderEndsPendingRequests(t *testing.T) {
 	run(t, func(t *testing.T) {
 		l := newLab(t, "b")

@@ -171,14 +171,11 @@ func (s *Shared) direct(ctx context.Context, raw net.Conn) error {
 	if err != nil {
 		return err
 	}
-	b := s.branch(name, addrOf(raw.RemoteAddr()))
+	b := s.branch(name)
 	if b == nil {
 		raw.SetWriteDeadline(time.Now().Add(time.Second))
 		raw.Write(alertUnrecognizedName) // best effort: the connection is refused either way
-		if isClusterID(name) || strings.HasPrefix(name, joinName) {
-			return fmt.Errorf("cluster %s has no node here", name)
-		}
-		return errors.New("the peer sent no cluster ID and its address does not identify one cluster; if it is a member, its raftvip is too old for a shared port")
+		return fmt.Errorf("cluster %.40q has no node here", name)
 	}
 	select {
 	case b.conns <- conn:
@@ -191,31 +188,15 @@ func (s *Shared) direct(ctx context.Context, raw net.Conn) error {
 }
 
 // branch returns the branch that a client asks for, or nil.
-func (s *Shared) branch(name string, from netip.Addr) *ClusterListener {
+func (s *Shared) branch(name string) *ClusterListener {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, b := range s.branches {
 		if slices.Contains(b.names(), name) {
-			s.mu.Unlock()
 			return b
 		}
 	}
-	s.mu.Unlock()
-	// Older versions send a host name, or no name.
-	if strings.HasPrefix(name, joinName) || isClusterID(name) {
-		return nil
-	}
-	if with := s.withMemberAt(from); len(with) == 1 {
-		return with[0]
-	}
 	return nil
-}
-
-// joinName is the prefix of the server names that joining nodes use; see pki.Authority.ServerNames.
-const joinName = "join-"
-
-// isClusterID reports whether a name has the form of pki.Secret.ClusterID.
-func isClusterID(name string) bool {
-	return len(name) == 16 && strings.Trim(name, "0123456789abcdef") == ""
 }
 
 // alertUnrecognizedName is a TLS record with that fatal alert (RFC 8446, 6).
