@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -103,14 +104,15 @@ func (p *parser) file(name string, data []byte) {
 	if !slices.Contains(p.tree.Files, name) {
 		p.tree.Files = append(p.tree.Files, name)
 	}
+	if line := endedByCR(data); line > 0 {
+		p.errorf(Pos{File: name, Line: line}, `the lines end in CR alone, as on old Macs, and not in LF or CRLF; convert the file with: sed -i 's/\r$//; s/\r/\n/g' FILE`)
+		return
+	}
 	p.including = append(p.including, filepath.Clean(name))
 	base := len(p.open)
 
-	data = bytes.TrimPrefix(data, []byte("\xef\xbb\xbf"))
-	if classicMac := !bytes.Contains(bytes.TrimRight(data, "\r\n"), []byte("\n")); classicMac {
-		data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
-	}
-	lines := bytes.Split(data, []byte("\n"))
+	// The text is not decoded: a password or a path in Latin-1 must keep its bytes.
+	lines := bytes.Split(bytes.TrimPrefix(data, []byte("\xef\xbb\xbf")), []byte("\n"))
 	nul := false
 	for i := 0; i < len(lines) && !p.halted; i++ {
 		pos := Pos{File: name, Line: i + 1}
@@ -139,6 +141,25 @@ func (p *parser) file(name string, data []byte) {
 	p.including = p.including[:len(p.including)-1]
 }
 
+var (
+	// loneCR matches a CR that is no part of a CRLF, also in UTF-16.
+	loneCR = regexp.MustCompile(`\r\x00?[^\r\n\x00]`)
+	// textAfterCR matches what an editor may show as a further statement.
+	textAfterCR = regexp.MustCompile(`\r\s*[^\s#!\x00]`)
+)
+
+// endedByCR returns the first line with a lone CR if the file has more of those than of LFs between its lines, and otherwise 0.
+// A comment would hide the rest of such a file.
+func endedByCR(data []byte) (line int) {
+	lf := []byte("\n")
+	feeds := bytes.Count(bytes.TrimRight(data, "\r\n"), lf)
+	found := loneCR.FindAllIndex(data, feeds+1)
+	if len(found) <= feeds {
+		return 0
+	}
+	return 1 + bytes.Count(data[:found[0][0]], lf)
+}
+
 // isDefinition reports whether a line is a definition, after any @id.
 func isDefinition(line string) bool {
 	line = strings.Trim(line, blanks)
@@ -153,7 +174,10 @@ func isDefinition(line string) bool {
 
 // physical checks one line as it stands in the file and removes its comment.
 func (p *parser) physical(line []byte, pos Pos, nul *bool) (text string, continued bool) {
-	line = bytes.TrimSuffix(line, []byte("\r"))
+	line = bytes.TrimRight(line, "\r")
+	if textAfterCR.Match(line) {
+		p.warnf(pos, "the line contains a CR, which does not end it; remove the CR, or replace it by LF")
+	}
 	text, continued = uncomment(string(line))
 	switch {
 	case strings.Contains(text, "\x00"):

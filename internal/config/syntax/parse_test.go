@@ -290,13 +290,38 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestAllLineEndsGiveTheSameTree(t *testing.T) {
-	const file = "# a comment\nraft {\n node_id lb1\n}\n"
-	want, _ := syntax.ParseBytes("f", []byte(file), syntax.Options{})
-	for _, end := range []string{"\r\n", "\r"} {
-		got, list := syntax.ParseBytes("f", []byte(strings.ReplaceAll(file, "\n", end)), syntax.Options{})
-		if len(list) > 0 || len(got.Nodes) != 1 || dump(got.Nodes, "") != dump(want.Nodes, "") {
-			t.Errorf("%q: %s%s", end, dump(got.Nodes, ""), problems(list))
+func TestCarriageReturns(t *testing.T) {
+	const (
+		tree    = "f:2 [a] [b]\nf:3 [c]\n"
+		refused = ": error: the lines end in CR alone, as on old Macs, and not in LF or CRLF; convert the file with: sed -i 's/\\r$//; s/\\r/\\n/g' FILE\n"
+	)
+	for _, tt := range []struct{ name, in, tree, problems string }{
+		{"CRLF", "# x\r\na b\r\nc\r\n", tree, ""},
+		{"CRLF converted twice", "# x\r\r\na b\r\r\nc\r\r\n", tree, ""},
+		{"CR at the end of the file", "# x\na b\nc\r", tree, ""},
+		{"stray CR between comments", "# x\r# y\r \na b\nc\n\n# z\n", tree, ""},
+		{"stray CR that hides text", "# x\ry\na b\nc\n", tree, "f:1: warning: the line contains a CR, which does not end it; remove the CR, or replace it by LF\n"},
+		{"CR", "a b\rc\r", "", "f:1" + refused},
+		{"CR after a comment", "# x\ra b\rc\r", "", "f:1" + refused},
+		{"CR with a last LF", "# x\ra b\n", "", "f:1" + refused},
+		{"CR between added lines", "d\n# x\ra b\rc\re\r\nf\n", "", "f:2" + refused},
+		{"CR in UTF-16", "#\x00\r\x00a\x00\r\x00", "", "f:1" + refused},
+		{"CRLF in UTF-16", "\x00a\x00\r\x00\n\x00b\x00\r\x00\n", "", "f:1: error: the line contains a NUL byte; the file must be plain text (UTF-8, not UTF-16)\n"},
+	} {
+		main, mainProblems := syntax.ParseBytes("f", []byte(tt.in), syntax.Options{})
+		files := syntax.Rooted(fstest.MapFS{"f": {Data: []byte(tt.in)}})
+		outer, outerProblems := syntax.ParseBytes("main", []byte("include f\n"), syntax.Options{FS: files})
+		for how, got := range map[string]string{"main": dump(main.Nodes, "") + problems(mainProblems), "included": dump(outer.Nodes, "") + problems(outerProblems)} {
+			if want := tt.tree + tt.problems; got != want {
+				t.Errorf("%s, as the %s file: got\n%swant\n%s", tt.name, how, got, want)
+			}
 		}
+	}
+}
+
+func TestBytesThatAreNotUTF8StayUnchanged(t *testing.T) {
+	tree, list := syntax.ParseBytes("f", []byte("\xef\xbb\xbf# caf\xe9\r\nauth_pass s\xe9same \"/srv/\xfc b\"\r\n"), syntax.Options{})
+	if got, want := dump(tree.Nodes, "")+problems(list), "f:2 [auth_pass] [s\xe9same] [/srv/\xfc b]\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
