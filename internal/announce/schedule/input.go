@@ -121,8 +121,8 @@ type Request struct {
 	Epoch   uint64
 
 	// The state at the time of sending, by which Step recognises a stale reply.
-	round, revision uint64
-	apart           bool
+	round, revision, checkRevision uint64
+	apart                          bool
 }
 
 // InRound reports whether the next round makes the request obsolete.

@@ -30,8 +30,8 @@ func checkInvariants(t *testing.T, before State, in Input, s State, out Output) 
 	inRound := sent(Request.InRound)
 	check(inRound == 0 || isTick && inRound == 1, "only a Tick sends a request of a round, and at most one")
 	ignored := before
-	ignored.poll.open = s.poll.open
-	check(!out.Stale || reflect.DeepEqual(ignored, s), "a stale reply changes only poll.open")
+	ignored.poll.open, ignored.preflight.open = s.poll.open, s.preflight.open
+	check(!out.Stale || reflect.DeepEqual(ignored, s), "a stale reply changes only poll.open and preflight.open")
 	stopsListening, released := before.mayListen && !s.mayListen, reply.To.Verb == message.Release && !out.Stale
 	check(!stopsListening || released, "only the reply to a release clears mayListen")
 

@@ -30,7 +30,8 @@ const (
 // and when the provider confirms an owner's request (arrived).
 //
 // Invariants:
-//   - At most one read is in flight, and open is set for exactly that time. open thus outlasts rounds and fresh starts.
+//   - At most one poll is in flight, and open is set for exactly that time. open thus outlasts rounds and fresh starts.
+//     An owner's read and a read of the names can run beside it.
 //   - vacant implies reached and repeated, and excludes here.
 type poll struct {
 	open  bool

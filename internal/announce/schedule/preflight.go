@@ -17,11 +17,9 @@ const firstPreflightPause = 5 * time.Second
 //   - unfit implies that failed is not 0.
 //   - A Tick sends no check while open is set. CheckNow always sends one, and the first Reply clears open.
 type preflight struct {
-	open bool
-	// outdated means that the settings have changed during the open check.
-	outdated bool
-	at       time.Duration
-	failed   int // times in a row
+	open   bool
+	at     time.Duration
+	failed int // times in a row
 	// unfit means that the last check that was not throttled has failed.
 	unfit bool
 	// ended and err describe the last check.
@@ -41,9 +39,6 @@ func (s *State) preflightReplied(now time.Duration, r Reply) {
 		p.unfit = s.preflight.unfit || p.err.Class != message.Throttled
 	}
 	p.at = now + p.pause(r, s.settings.Timing)
-	if s.preflight.outdated {
-		p.at = now
-	}
 	s.preflight = p
 }
 

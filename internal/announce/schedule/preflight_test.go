@@ -65,3 +65,20 @@ func TestReloadDuringAPreflightAsksForAnother(t *testing.T) {
 		}
 	}
 }
+
+func TestPreflightOfEarlierSettingsGivesNoVerdict(t *testing.T) {
+	passed, denied := message.Answer{OK: true}, message.Answer{Error: &message.Error{Class: message.Auth}}
+	for name, reload := range map[string]Configure{"replaced": {Replaced: true}, "beside": {BesideChanged: true}} {
+		for _, answers := range []struct{ current, late message.Answer }{{passed, denied}, {denied, passed}} {
+			n := newStandby(t)
+			old := n.step(CheckNow{}).Send[0]
+			reload.Settings = n.config
+			n.step(reload)
+			n.step(Reply{To: n.step(CheckNow{}).Send[0], Answer: answers.current})
+			out := n.step(Reply{To: old, Answer: answers.late})
+			if fit := n.Obstacle(false) == ""; !out.Stale || fit != answers.current.OK {
+				t.Errorf("%s: after the late reply, Stale is %v and fit is %v; want true and %v", name, out.Stale, fit, answers.current.OK)
+			}
+		}
+	}
+}

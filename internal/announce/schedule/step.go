@@ -20,18 +20,20 @@ import (
 //
 // Invariants:
 //   - Only a Tick sends a request with Request.InRound, and it sends at most one.
-//   - A stale Reply changes nothing but poll.open.
+//   - A stale Reply changes nothing but poll.open and preflight.open.
 //   - mayListen is set when a probe's ensure request is sent. Only the Reply to a release of the current round clears it.
 type State struct {
 	settings Settings
 	// revision counts the replacements of the driver or the addresses.
-	revision  uint64
-	round     round
-	lastMove  move
-	split     split
-	poll      poll
-	preflight preflight
-	holder    holder
+	revision uint64
+	// checkRevision counts the changes of what a preflight check tests: those, and the addresses beside them.
+	checkRevision uint64
+	round         round
+	lastMove      move
+	split         split
+	poll          poll
+	preflight     preflight
+	holder        holder
 	// mayListen means that a probe was asked to open its port, and has not answered a release since.
 	mayListen bool
 }
@@ -61,7 +63,8 @@ func (s State) Step(now time.Duration, in Input) (State, Output) {
 func (s *State) configure(in Configure) {
 	s.settings = in.Settings
 	if in.Replaced || in.BesideChanged {
-		s.preflight.at, s.preflight.outdated = 0, s.preflight.open
+		s.checkRevision++
+		s.preflight.at = 0
 	}
 	if in.Replaced {
 		s.revision++
@@ -122,12 +125,15 @@ func (s *State) dueAt(p Purpose) time.Duration {
 }
 
 func (s *State) request(p Purpose, verb message.Verb) Request {
-	return Request{Purpose: p, Verb: verb, Epoch: s.round.epoch, round: s.round.number, revision: s.revision, apart: s.split.apart}
+	return Request{Purpose: p, Verb: verb, Epoch: s.round.epoch, round: s.round.number, revision: s.revision, checkRevision: s.checkRevision, apart: s.split.apart}
 }
 
 func (s *State) reply(now time.Duration, r Reply) (out Output) {
-	if r.To.Purpose == ForPoll {
+	switch r.To.Purpose {
+	case ForPoll:
 		s.poll.open = false
+	case ForPreflight:
+		s.preflight.open = false
 	}
 	if s.isStale(r.To) {
 		return Output{Stale: true}
@@ -158,6 +164,8 @@ func (s *State) isStale(r Request) bool {
 	case ForPoll:
 		awaited := s.split.apart || !r.apart && s.round.next == message.Ensure
 		return r.round != s.round.number || !awaited
+	case ForPreflight:
+		return r.checkRevision != s.checkRevision
 	case ForNames:
 		return r.revision != s.revision
 	}
