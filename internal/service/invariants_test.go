@@ -7,8 +7,10 @@ import (
 	"iter"
 	"log/slog"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -65,16 +67,30 @@ type randomMachine struct {
 	random  *rand.Rand
 	marker  time.Time
 	stopped bool
+	// slowCall is called in each method but Marker, and duringShow in Show.
+	slowCall, duringShow func()
+	// exitWatches are the contexts of the calls of AwaitExit.
+	exitWatches []context.Context
+}
+
+func (m *randomMachine) AwaitExit(ctx context.Context, _ Unit) Exit {
+	m.exitWatches = append(m.exitWatches, ctx)
+	<-ctx.Done()
+	return ExitUnknown
 }
 
 func (m *randomMachine) Marker(string) time.Time { return m.marker }
 
 func (m *randomMachine) Track(context.Context, string) error {
+	m.slowCall()
 	return []error{nil, nil, ErrNotFound, errors.New("denied")}[m.random.IntN(4)]
 }
 
 func (m *randomMachine) Show(context.Context, string) (Unit, error) {
+	m.slowCall()
+	m.duringShow()
 	units := []Unit{
+		{ActiveState: "active", SubState: "running", MainPID: 10, Cgroups: []Cgroup{{}}},
 		{ActiveState: "active", SubState: "running"},
 		{ActiveState: "active", SubState: "running", NRestarts: 1},
 		{ActiveState: "active", SubState: "exited"},
@@ -91,7 +107,25 @@ func (m *randomMachine) Show(context.Context, string) (Unit, error) {
 }
 
 func (m *randomMachine) Processes([]Cgroup) iter.Seq[Process] {
+	m.slowCall()
 	return slices.Values([]Process{{PID: 10, Stopped: m.stopped}})
+}
+
+// checkTracker checks an event against the comment of Tracker. latest is askAt before the event, or during its question.
+func checkTracker(t *testing.T, m *randomMachine, before, s tracked, latest time.Time) {
+	t.Helper()
+	check := func(holds bool, invariant string) {
+		if !holds {
+			t.Fatalf("violated: %s\nbefore %+v\nafter  %+v", invariant, before, s)
+		}
+	}
+	polled, judged := before, s
+	polled.seenAt, polled.listened = s.seenAt, s.listened
+	judged.judge(time.Now())
+	check(reflect.DeepEqual(polled, s) || judged.shown == s.shown, "each change but that of a poll ends with judge")
+	check(!s.askAt.After(latest), "askAt is postponed only before a question")
+	m.exitWatches = slices.DeleteFunc(m.exitWatches, func(ctx context.Context) bool { return ctx.Err() != nil })
+	check(len(m.exitWatches) <= 1, "a service has at most one exit watch")
 }
 
 // walkTracker checks a Tracker after each of many random events.
@@ -100,9 +134,25 @@ func walkTracker(t *testing.T, random *rand.Rand) {
 	m := &randomMachine{random: random}
 	tracker := New(Config{Manager: m, Owning: func() bool { return true }, Changed: new(wait.Signal), Log: slog.New(slog.DiscardHandler)})
 	in := inspector{Tracker: tracker, planned: lookIdle, signs: make(map[string]signs)}
+	defer tracker.loops.Wait()
+	defer tracker.unwatchExit(name)
+	m.slowCall = func() {
+		if !tracker.mu.TryLock() {
+			t.Fatal("violated: only Marker is called under mu")
+		}
+		tracker.mu.Unlock()
+	}
 	s := tracker.update(name, func(*tracked) {})
 	for range 200 {
 		time.Sleep(lookClosely)
+		latest := s.askAt
+		m.duringShow = func() {
+			latest = tracker.update(name, func(s *tracked) {
+				if changes := random.IntN(4) == 0; changes {
+					s.askBy(time.Now())
+				}
+			}).askAt
+		}
 		switch random.IntN(16) {
 		case 0, 1:
 			m.marker = time.Now()
@@ -116,12 +166,14 @@ func walkTracker(t *testing.T, random *rand.Rand) {
 			exit := []Exit{ExitOfMain, ExitOfAll}[random.IntN(2)]
 			tracker.update(name, func(s *tracked) { s.exit(exit, s.answer.marker, time.Now()) })
 		case 6, 7, 8:
-			tracker.ask(t.Context(), name)
+			tracker.watchExit(t.Context(), name, tracker.ask(t.Context(), name).answer)
+			synctest.Wait()
 		default:
 			in.step(s, in.look(s, nil))
 		}
 		before := s
 		s = tracker.copies()[0]
+		checkTracker(t, m, before, s, latest)
 		checkInvariants(t, before, s)
 		before, s = s, tracker.update(name, func(*tracked) {})
 		checkInvariants(t, before, s)
