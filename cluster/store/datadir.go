@@ -16,6 +16,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/machine"
+	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 	"github.com/raftvip/raftvip/internal/transport/identity"
 	"github.com/raftvip/raftvip/internal/transport/pki"
 )
@@ -367,7 +368,7 @@ func (d *DataDir) WriteCache(c Cache) error {
 		err = swapIn(d.file(cacheFile), append(seal(b), '\n'))
 	}
 	if err == nil {
-		err = syncDir(d.path)
+		err = atomicfile.SyncDir(d.path)
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", d.file(cacheFile), err)
@@ -432,29 +433,8 @@ func (d *DataDir) write(name string, v any) error {
 }
 
 func (d *DataDir) writeBytes(name string, b []byte) error {
-	temporary := d.file(name + ".new")
-	f, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return fmt.Errorf("write data directory: %w", err)
-	}
-	_, err = f.Write(b)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(temporary, d.file(name))
-	}
-	if err == nil {
-		err = syncDir(d.path)
-	}
-	if err != nil {
+	if err := atomicfile.WritePrivately(d.file(name), b); err != nil {
 		return fmt.Errorf("write %s: %w", d.file(name), err)
 	}
 	return nil
-}
-
-func syncDir(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
@@ -58,7 +59,7 @@ func (d *DataDir) WriteSuccessor(s *Successor) error {
 	if err := os.Remove(d.file(successorFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("write data directory: %w", err)
 	}
-	return syncDir(d.path)
+	return atomicfile.SyncDir(d.path)
 }
 
 // SetEpoch records the epoch to which a node without a log has been admitted.

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 )
 
 // Files in the directory of the ownership groups.
@@ -189,7 +190,7 @@ func (d *DataDir) noteGroups() error {
 		return nil
 	}
 	for _, dir := range []string{d.GroupDir(groupsDir), filepath.Join(d.path, RaftDir)} {
-		if err := syncDir(dir); err != nil {
+		if err := atomicfile.SyncDir(dir); err != nil {
 			return fmt.Errorf("write data directory: %w", err)
 		}
 	}

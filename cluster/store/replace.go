@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 )
 
 // A node's data is replaced as a whole, either by the data of its next identity or by nothing. The
@@ -42,7 +44,7 @@ func (d *DataDir) Replace(fill func(next *DataDir) error) (before string, err er
 	if err == nil {
 		err = filepath.WalkDir(next.path, func(path string, e fs.DirEntry, err error) error {
 			if err == nil && e.IsDir() {
-				err = syncDir(path)
+				err = atomicfile.SyncDir(path)
 			}
 			return err
 		})
@@ -53,7 +55,7 @@ func (d *DataDir) Replace(fill func(next *DataDir) error) (before string, err er
 	if err != nil {
 		return "", fmt.Errorf("replace the content of the data directory: %w", errors.Join(err, os.RemoveAll(next.path)))
 	}
-	return d.file(beforePrefix + stamp), syncDir(d.path)
+	return d.file(beforePrefix + stamp), atomicfile.SyncDir(d.path)
 }
 
 // settle completes a prepared or interrupted replacement.
@@ -92,14 +94,14 @@ func (d *DataDir) putAway(stamp string) error {
 			return err
 		}
 	}
-	if err := errors.Join(syncDir(before), syncDir(d.path)); err != nil {
+	if err := errors.Join(atomicfile.SyncDir(before), atomicfile.SyncDir(d.path)); err != nil {
 		return err
 	}
 	// After this rename, every file in place belongs to the new content.
 	if err := os.Rename(d.file(nextPrefix+stamp), d.file(comingPrefix+stamp)); err != nil {
 		return err
 	}
-	if err := syncDir(d.path); err != nil {
+	if err := atomicfile.SyncDir(d.path); err != nil {
 		return err
 	}
 	return d.putInPlace(stamp)
@@ -120,8 +122,8 @@ func (d *DataDir) putInPlace(stamp string) error {
 			return err
 		}
 	}
-	if err := syncDir(d.path); err != nil {
+	if err := atomicfile.SyncDir(d.path); err != nil {
 		return err
 	}
-	return errors.Join(os.Remove(coming), syncDir(d.path))
+	return errors.Join(os.Remove(coming), atomicfile.SyncDir(d.path))
 }

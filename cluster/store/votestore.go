@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 )
 
 // A VoteStore stores Raft's term and vote, and implements raft.StableStore. These three small
@@ -111,29 +113,14 @@ func ownVote(f *os.File) *VoteStore {
 	return &VoteStore{file: f, sync: func() error { return unix.Fdatasync(int(f.Fd())) }}
 }
 
+// makeVoteStore never leaves a file without a valid slot. The file gets its full length, so that later writes change no metadata.
 func makeVoteStore(path string) (*VoteStore, error) {
-	// Write the file under another name first, so that a crash never leaves a file without a valid
-	// slot. Give it its full length, so that later writes change no metadata.
-	f, err := os.OpenFile(path+".new", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
+	slot := make([]byte, voteSlot)
+	copy(slot, encodeVote(1, voteRecord{}))
+	if err := atomicfile.WritePrivately(path, bytes.Repeat(slot, 2)); err != nil {
 		return nil, fmt.Errorf("make vote: %w", err)
 	}
-	s := ownVote(f)
-	_, err = f.WriteAt(make([]byte, 2*voteSlot), 0)
-	if err == nil {
-		err = s.write(true)
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	if err == nil {
-		err = os.Rename(path+".new", path)
-	}
-	if err != nil {
-		f.Close()
-		return nil, fmt.Errorf("make vote: %w", err)
-	}
-	return s, nil
+	return openVoteStore(path, false, true)
 }
 
 // load reads the newest valid slot.

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/sys/atomicfile"
 )
 
 // A Record is what a node must remember of its pair. It includes the pair's definition, because a
@@ -96,11 +97,11 @@ func (f *File) Save(r Record) error {
 	switch {
 	case err != nil:
 	case r.Pair == f.written:
-		err = writeSynced(f.Path, 0, head)
+		err = overwrite(f.Path, head)
 	case f.has(body): // a full disk has no room for a new file
-		err = errors.Join(writeSynced(f.Path, 0, head), f.syncDir())
+		err = errors.Join(overwrite(f.Path, head), atomicfile.SyncDir(filepath.Dir(f.Path)))
 	default:
-		err = f.replace(append(head, body...))
+		err = atomicfile.WritePrivately(f.Path, append(head, body...))
 	}
 	if err != nil {
 		f.written = state.Pair{}
@@ -119,26 +120,9 @@ func (f *File) has(body []byte) bool {
 	return err == nil && bytes.HasSuffix(data, body)
 }
 
-func (f *File) replace(content []byte) error {
-	if err := writeSynced(f.Path+".new", os.O_CREATE|os.O_TRUNC, content); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Path+".new", f.Path); err != nil {
-		return err
-	}
-	return f.syncDir()
-}
-
-func (f *File) syncDir() error {
-	dir, err := os.Open(filepath.Dir(f.Path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
-}
-
-func writeSynced(path string, flags int, content []byte) error {
-	file, err := os.OpenFile(path, os.O_WRONLY|flags, 0o600)
+// overwrite replaces the start of a file in place, and waits for the disk.
+func overwrite(path string, content []byte) error {
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}

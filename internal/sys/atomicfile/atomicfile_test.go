@@ -34,3 +34,16 @@ func TestFailedWriteLeavesNothing(t *testing.T) {
 		t.Errorf("%v, %v", entries, err)
 	}
 }
+
+func TestWritePrivatelyReusesTheLeftoverOfACrash(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "secret")
+	testutil.WriteFile(t, path+".new", "a longer leftover", 0o600)
+	testutil.Must(t, WritePrivately(path, []byte("new")))
+	if got, err := os.ReadFile(path); err != nil || string(got) != "new" {
+		t.Errorf("the file has %q, %v; want new", got, err)
+	}
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 1 {
+		t.Errorf("the directory has %v, %v; want only the file", entries, err)
+	}
+}
