@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // Kinds of trackers.
@@ -357,5 +359,5 @@ func lastLine(s string) string {
 	if len(s) <= maxLine {
 		return s
 	}
-	return strings.ToValidUTF8(s[:maxLine], "") + "..."
+	return display.Cut(s, maxLine) + "..."
 }

@@ -285,7 +285,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	} else {
 		fmt.Fprintf(out, "\nStart it here:\n\n    raftvip run            (or: systemctl enable --now raftvip)\n")
 	}
-	fmt.Fprintf(out, "\nThen, within %s, on up to %s:\n\n    %s\n\n", display.Duration(ttl), count(uses, "other node"), join)
+	fmt.Fprintf(out, "\nThen, within %s, on up to %s:\n\n    %s\n\n", display.Duration(ttl), display.Count(uses, "other node"), join)
 	printLines(cmd.ErrOrStderr(), "warning: ", warnings)
 	if !id.Witness {
 		g.warnOfNextBoot(cmd.Context(), cmd.ErrOrStderr(), addrs)

@@ -147,9 +147,9 @@ func (r checkResult) print(w io.Writer, notes bool) {
 	case notes:
 		fmt.Fprintln(w, strings.Join(r.Notes, "\n"))
 	default:
-		hidden = fmt.Sprintf(" (check-config --notes shows %s)", count(len(r.Notes), "note"))
+		hidden = fmt.Sprintf(" (check-config --notes shows %s)", display.Count(len(r.Notes), "note"))
 	}
-	fmt.Fprintf(w, "%s: %s, %s%s\n", r.File, count(len(r.Errors), "error"), count(len(r.Warnings), "warning"), hidden)
+	fmt.Fprintf(w, "%s: %s, %s%s\n", r.File, display.Count(len(r.Errors), "error"), display.Count(len(r.Warnings), "warning"), hidden)
 	for _, group := range r.Groups {
 		fmt.Fprintf(w, "ownership %s: group %s: %s\n", r.Ownership, group.Name, strings.Join(group.Instances, ", "))
 	}

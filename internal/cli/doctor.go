@@ -204,7 +204,7 @@ func printReport(w io.Writer, r doctor.Report, asJSON, all bool) error {
 	if r.Count(doctor.OK) > 0 && !all {
 		hidden = " (shown with --all)"
 	}
-	fmt.Fprintf(w, "%s, %s, %d ok%s\n", count(r.Count(doctor.Fail), "failure"), count(r.Count(doctor.Warn), "warning"), r.Count(doctor.OK), hidden)
+	fmt.Fprintf(w, "%s, %s, %d ok%s\n", display.Count(r.Count(doctor.Fail), "failure"), display.Count(r.Count(doctor.Warn), "warning"), r.Count(doctor.OK), hidden)
 	fmt.Fprintln(w, r.Verdict)
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 const rootHelp = `raftvip keeps virtual IP addresses up on one of several machines, without multicast.
@@ -116,7 +117,7 @@ func inWords(c *cobra.Command, args []string, err error) error {
 	if c.HasSubCommands() || takes == "" || api.HintOf(err) != "" {
 		return err
 	}
-	return fmt.Errorf("%s given, but it takes %s", count(len(args), "argument"), takes)
+	return fmt.Errorf("%s given, but it takes %s", display.Count(len(args), "argument"), takes)
 }
 
 // withoutOwnFlags hides keepalived's options from the help of the root command.

@@ -132,7 +132,7 @@ func splitReason(reason string) (why string, lines []string) {
 func wrapClause(clause string) []string {
 	first, rest := cutClause(clause, historyWidth)
 	if rest == nil {
-		return wrap(first, historyWidth) // it may be one long word
+		return wrapRow(first, historyWidth) // it may be one long word
 	}
 	return append([]string{first}, wrapClause(rest[0])...)
 }

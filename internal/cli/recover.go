@@ -74,7 +74,7 @@ func writeBackup(cmd *cobra.Command, g *globals, file string, in api.BackupReque
 			Secret  bool   `json:"secret"`
 		}{file, b.Cluster, b.Nodes, in.Secret})
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "%s: cluster %s with %s, copied from %s\n", file, b.Cluster, count(b.Nodes, "node"), b.Node)
+	fmt.Fprintf(cmd.OutOrStdout(), "%s: cluster %s with %s, copied from %s\n", file, b.Cluster, display.Count(b.Nodes, "node"), b.Node)
 	return nil
 }
 
@@ -168,7 +168,7 @@ func recoverHere(cmd *cobra.Command, g *globals, iKnow []string) error {
 	out := cmd.OutOrStdout()
 	fmt.Fprintf(out, "recovered after %s: %s\n", seconds(time.Since(began).Seconds()), strings.Join(r.Survivors, ", "))
 	for _, gr := range st.Groups {
-		fmt.Fprintf(out, "owner of %s (%s): %s\n", gr.Name, addressesOf(len(gr.Addresses)), ownerText(gr))
+		fmt.Fprintf(out, "owner of %s (%s): %s\n", gr.Name, display.Count(len(gr.Addresses), "address"), ownerText(gr))
 	}
 	printLines(cmd.ErrOrStderr(), "warning: ", st.Warnings)
 	if len(p.Lost) > 0 {
@@ -188,13 +188,6 @@ func checkPlanHolds(cmd *cobra.Command, g *globals, shown api.RecoveryPlan) erro
 		return api.WithHint(errors.New("the cluster has changed since the plan was shown; nothing was changed"), "run raftvip recover again")
 	}
 	return nil
-}
-
-func addressesOf(n int) string {
-	if n == 1 {
-		return "1 address"
-	}
-	return fmt.Sprintf("%d addresses", n)
 }
 
 // explainRecovery says what a recovery means, and who is missed since when.
@@ -230,7 +223,7 @@ vote or own addresses, and has to join again.
 THIS IS WRONG if the lost nodes are running and only cut off from this node: they keep
 serving the addresses, so two machines serve them until those nodes learn of the
 recovery. Make sure that they are off.
-`, p.Node, addressesOf(len(p.Addresses)))
+`, p.Node, display.Count(len(p.Addresses), "address"))
 	}
 	if len(older) > 0 {
 		fmt.Fprintf(w, "\nwarning: %s may run an older raftvip that cannot learn of a recovery; keep it off until it is upgraded\n", strings.Join(older, ", "))

@@ -67,7 +67,7 @@ func (s *screen) scroll(key string) {
 func (s *screen) rows() []string {
 	var body []string
 	for line := range strings.SplitSeq(strings.TrimSuffix(s.text, "\n"), "\n") {
-		for _, part := range wrap(line, s.width) {
+		for _, part := range wrapRow(line, s.width) {
 			body = append(body, s.paint(styleOf(line), part))
 		}
 	}
@@ -82,25 +82,6 @@ func (s *screen) rows() []string {
 	shown := make([]string, s.room())
 	copy(shown, body[s.top:])
 	return slices.Concat([]string{bar(s.style, "raftvip: "+s.title+"   "+display.Time(s.at))}, shown, []string{bar("", help)})
-}
-
-// wrap breaks a line at blanks, and indents the continuation so that it does not look like a row
-// of a table. It breaks a word only if the word is longer than a row.
-func wrap(line string, width int) (rows []string) {
-	indent := min(width/8, 10)
-	rest := []rune(line)
-	for len(rest) > width {
-		end := width
-		for end > indent && rest[end] != ' ' {
-			end--
-		}
-		if end == indent {
-			end = width
-		}
-		rows = append(rows, strings.TrimRight(string(rest[:end]), " "))
-		rest = []rune(strings.Repeat(" ", indent) + strings.TrimLeft(string(rest[end:]), " "))
-	}
-	return append(rows, string(rest))
 }
 
 // draw returns the output that paints the screen row by row, which does not flicker.

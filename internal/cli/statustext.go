@@ -89,20 +89,6 @@ func pastReason(reason string) string {
 	return "at that move: " + display.Line(cause.Plain(cause.Brief(reason)))
 }
 
-// wrapValue breaks the text after a label between words, so that the summary stays within 80 columns.
-func wrapValue(text string) string {
-	const indent, width = 10, 70
-	var lines []string
-	for word := range strings.FieldsSeq(text) {
-		if last := len(lines) - 1; last >= 0 && len(lines[last])+len(word) < width {
-			lines[last] += " " + word
-		} else {
-			lines = append(lines, word)
-		}
-	}
-	return strings.Join(lines, "\n"+strings.Repeat(" ", indent))
-}
-
 const noAddresses = "no virtual addresses; add one with: raftvip vip add ADDRESS/LENGTH@INTERFACE"
 
 func printDetails(w io.Writer, st api.Status) {
@@ -195,7 +181,7 @@ func withVRRPMaster(st api.Status) api.Status {
 // votersText says how many voters there are and how many may fail, as far as it is known. noun is the word for a voter.
 func votersText(st api.Status, noun string) string {
 	c := st.Cluster
-	text := count(c.Voters, noun)
+	text := display.Count(c.Voters, noun)
 	switch {
 	case c.Tolerates == nil:
 		return text
@@ -457,7 +443,7 @@ func printConfig(w io.Writer, c api.Config) {
 		printLines(w, "          ", strings.Split(c.Error, "\n"))
 	}
 	if len(c.Warnings) > 0 {
-		fmt.Fprintf(w, "          %s; see them with: raftvip check-config %s\n", count(len(c.Warnings), "warning"), c.File)
+		fmt.Fprintf(w, "          %s; see them with: raftvip check-config %s\n", display.Count(len(c.Warnings), "warning"), c.File)
 	}
 	printLines(w, "          pending: ", c.Pending)
 	printLines(w, "          drift: ", c.Drift)

@@ -77,7 +77,7 @@ func tokenCreateCommand(g *globals) *cobra.Command {
 			} else if name != "" {
 				where = "Make sure that the old " + name + " is off for good. Then, on its replacement"
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "Valid for %s until %s.\n%s:\n\n    %s\n\n", count(t.Uses, "node"), display.Time(t.Expires), where, t.Join)
+			fmt.Fprintf(cmd.OutOrStdout(), "Valid for %s until %s.\n%s:\n\n    %s\n\n", display.Count(t.Uses, "node"), display.Time(t.Expires), where, t.Join)
 			return nil
 		},
 	}

@@ -21,26 +21,18 @@ func Text(s string) string { return escape(s, "\n\t") }
 func Line(s string) string { return escape(s, "") }
 
 func escape(s, but string) string {
-	fine := func(r rune, size int) bool {
-		return unicode.IsPrint(r) && (r != utf8.RuneError || size > 1) || strings.ContainsRune(but, r)
-	}
-	clean := true
-	for i := 0; i < len(s) && clean; {
-		r, size := utf8.DecodeRuneInString(s[i:])
-		clean = fine(r, size)
-		i += size
-	}
-	if clean {
+	unfit := func(r rune) bool { return !unicode.IsPrint(r) && !strings.ContainsRune(but, r) }
+	if utf8.ValidString(s) && !strings.ContainsFunc(s, unfit) {
 		return s
 	}
 	var b strings.Builder
 	for i := 0; i < len(s); {
 		r, size := utf8.DecodeRuneInString(s[i:])
 		switch {
-		case fine(r, size):
-			b.WriteString(s[i : i+size])
-		case r == utf8.RuneError && size <= 1, r < 0x20, r == 0x7f:
+		case size == 1 && (r == utf8.RuneError || unfit(r)):
 			fmt.Fprintf(&b, `\x%02x`, s[i])
+		case !unfit(r):
+			b.WriteRune(r)
 		case r > 0xffff:
 			fmt.Fprintf(&b, `\U%08x`, r)
 		default:
@@ -106,6 +98,18 @@ func Truncate(s string, n int) string {
 		}
 	}
 	return s
+}
+
+// Count writes a number of things with a regular plural: "1 voter", "2 voters", "2 addresses".
+func Count(n int, thing string) string {
+	switch {
+	case n == 1:
+	case strings.HasSuffix(thing, "s"):
+		thing += "es"
+	default:
+		thing += "s"
+	}
+	return fmt.Sprintf("%d %s", n, thing)
 }
 
 // Join writes values as text, with sep between them.

@@ -9,3 +9,11 @@ func TestTruncate(t *testing.T) {
 		}
 	}
 }
+
+func TestCutLeavesWholeCharacters(t *testing.T) {
+	for in, want := range map[string]string{"abc": "abc", "abcd": "abc", "éé": "é", "aéé": "aé"} {
+		if got := Cut(in, 3); got != want {
+			t.Errorf("Cut(%q, 3) = %q, want %q", in, got, want)
+		}
+	}
+}

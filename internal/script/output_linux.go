@@ -8,9 +8,10 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 const (
@@ -101,17 +102,7 @@ func drained(read *os.File, t io.Writer) (end bool) {
 }
 
 // printable makes output of a script fit to be shown: valid UTF-8 without
-// control characters other than line ends, and without space around it.
+// unprintable characters other than line ends, and without space around it.
 func printable(b []byte) string {
-	s := strings.ToValidUTF8(string(b), "?")
-	s = strings.Map(func(r rune) rune {
-		switch {
-		case r == '\n':
-			return r
-		case unicode.IsControl(r):
-			return ' '
-		}
-		return r
-	}, s)
-	return strings.TrimSpace(s)
+	return strings.TrimSpace(display.Blank(strings.ToValidUTF8(string(b), "?"), "\n"))
 }
