@@ -8,11 +8,11 @@ import (
 	"maps"
 	"net/netip"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -125,7 +125,7 @@ func (j *Journal) write() error {
 		}
 		return nil
 	}
-	f := journalFile{Version: journalVersion, BootID: bootID(), Netns: netnsID()}
+	f := journalFile{Version: journalVersion, BootID: boottime.BootID(), Netns: netnsID()}
 	for p, link := range entries {
 		f.Addresses = append(f.Addresses, journalEntry{Address: p.prefix, Link: link, Index: p.link})
 	}
@@ -156,19 +156,10 @@ func readJournal(path string) ([]journalEntry, error) {
 	if f.Version != journalVersion {
 		return nil, fmt.Errorf("read address journal %s: version %d, want %d", path, f.Version, journalVersion)
 	}
-	if f.BootID != bootID() || f.Netns != netnsID() {
+	if f.BootID != boottime.BootID() || f.Netns != netnsID() {
 		return nil, nil
 	}
 	return f.Addresses, nil
-}
-
-// bootID identifies this boot, or is empty if it cannot be read.
-func bootID() string {
-	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
-		return ""
-	}
-	return strings.TrimSpace(string(b))
 }
 
 // netnsID identifies the network namespace of the process, or is empty.

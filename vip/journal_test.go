@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
@@ -17,7 +18,7 @@ import (
 func FuzzJournal(f *testing.F) {
 	f.Add(`{"version":1,"boot_id":"BOOT","netns":"NETNS","addresses":[{"address":"192.0.2.1/24","link":"eth0","index":2}]}`)
 	path := filepath.Join(f.TempDir(), "addresses.json")
-	here := strings.NewReplacer("BOOT", bootID(), "NETNS", netnsID())
+	here := strings.NewReplacer("BOOT", boottime.BootID(), "NETNS", netnsID())
 	f.Fuzz(func(t *testing.T, text string) {
 		if err := os.WriteFile(path, []byte(here.Replace(text)), 0o600); err != nil {
 			t.Fatal(err)

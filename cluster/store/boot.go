@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 )
 
 // bootFile is in the directory of the log. It holds the machine's boot ID from when the group was
@@ -15,8 +17,8 @@ const bootFile = "boot"
 // sameBoot reports whether the machine has not rebooted since the group was last opened. If so,
 // writes without a sync have survived. In doubt it returns false.
 func sameBoot(dir string) bool {
-	boot, err := bootID()
-	if err != nil {
+	boot := boottime.BootID()
+	if boot == "" {
 		return false
 	}
 	last, err := os.ReadFile(filepath.Join(dir, bootFile))
@@ -25,8 +27,8 @@ func sameBoot(dir string) bool {
 
 // noteBoot records the boot ID for sameBoot. If the record is lost, a reserved vote counts as cast.
 func noteBoot(dir string) error {
-	boot, err := bootID()
-	if err != nil {
+	boot := boottime.BootID()
+	if boot == "" {
 		return nil // without a boot ID, the next start assumes a reboot
 	}
 	f, err := os.OpenFile(filepath.Join(dir, bootFile), os.O_WRONLY|os.O_CREATE, 0o600)
@@ -37,13 +39,4 @@ func noteBoot(dir string) error {
 		return fmt.Errorf("note boot: %w", err)
 	}
 	return nil
-}
-
-// bootID returns the ID of the machine's current boot (random(4)).
-func bootID() (string, error) {
-	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err == nil && strings.TrimSpace(string(b)) == "" {
-		err = errors.New("empty boot ID")
-	}
-	return strings.TrimSpace(string(b)), err
 }

@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/raftvip/raftvip/internal/sys/systemctl"
 )
 
 // program matches the file names of keepalived. The snap has one for each kernel, such as keepalived-519.
@@ -70,48 +72,46 @@ func FindUnprivileged() []Process { return find("/proc", false) }
 
 // find skips whatever it cannot read, because processes end at any time.
 func find(proc string, ofRoot bool) (found []Process) {
-	entries, _ := os.ReadDir(proc)
 	// Each network namespace has its own net/dev. Unlike ns/net, it needs no right to trace.
 	here, _ := os.Stat(filepath.Join(proc, "self/net/dev"))
-	mounts, _ := os.ReadFile(filepath.Join(proc, "self/mountinfo"))
-	for _, e := range entries {
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil {
-			continue
-		}
-		read := func(name string) string {
-			b, _ := os.ReadFile(filepath.Join(proc, e.Name(), name))
-			return strings.TrimRight(string(b), "\x00\n")
-		}
+	ownRoot := rootOf(filepath.Join(proc, "self"))
+	for _, e := range systemctl.Processes(proc) {
 		// process_name changes comm, but not the command line. Any user can give a process such a name,
 		// and must not be able to stop raftvip that way.
-		argv := strings.Split(read("cmdline"), "\x00")
-		name := filepath.Base(argv[0])
-		if !program.MatchString(name) {
-			name = read("comm")
-		}
-		if !program.MatchString(name) || strings.Contains(read("status"), "\nUid:\t0\t") != ofRoot {
+		argv, _ := e.CmdLine()
+		if len(argv) == 0 {
 			continue
 		}
-		if there, err := os.Stat(filepath.Join(proc, e.Name(), "net/dev")); err != nil || !os.SameFile(here, there) {
+		name := filepath.Base(argv[0])
+		if !program.MatchString(name) {
+			name, _ = e.Comm()
+		}
+		if !program.MatchString(name) {
+			continue
+		}
+		if status, err := e.NewStatus(); err != nil || (status.UIDs[0] == 0) != ofRoot {
+			continue
+		}
+		dir := filepath.Join(proc, strconv.Itoa(e.PID))
+		if there, err := os.Stat(filepath.Join(dir, "net/dev")); err != nil || !os.SameFile(here, there) {
 			continue
 		}
 		// raftvip accepts keepalived's options, and may have been started under its name.
-		if sameFile(filepath.Join(proc, "self/exe"), filepath.Join(proc, e.Name(), "exe")) {
+		if sameFile(filepath.Join(proc, "self/exe"), filepath.Join(dir, "exe")) {
 			continue
 		}
 		p, ok := parse(name, argv)
-		p.PIDs, p.Unit = []int{pid}, unitOf(read("cgroup"))
-		contained := rootOf(read("mountinfo")) != rootOf(string(mounts))
+		p.PIDs, p.Unit = []int{e.PID}, systemctl.ServiceOf(e)
+		contained := rootOf(dir) != ownRoot
 		if i := slices.IndexFunc(found, func(o Process) bool {
 			return slices.Equal(o.Argv, argv) && o.Unit == p.Unit && (o.Root != "") == contained
 		}); i >= 0 {
-			found[i].PIDs = append(found[i].PIDs, pid)
+			found[i].PIDs = append(found[i].PIDs, e.PID)
 		} else if ok {
 			if contained {
-				p.Root = filepath.Join(proc, e.Name(), "root")
+				p.Root = filepath.Join(dir, "root")
 			}
-			exe, _ := os.Readlink(filepath.Join(proc, e.Name(), "exe")) // it needs the right to trace
+			exe, _ := e.Executable() // it needs the right to trace
 			p.findFile(filepath.Join(filepath.Dir(cmp.Or(exe, argv[0])), name), p.Root)
 			found = append(found, p)
 		}
@@ -135,9 +135,11 @@ func (p *Process) findFile(exe, root string) {
 	p.File, p.OtherFiles = there[0], there[1:]
 }
 
-// rootOf returns the device and the directory that are mounted at / in the content of /proc/PID/mountinfo.
-func rootOf(mountinfo string) (root string) {
-	for line := range strings.Lines(mountinfo) {
+// rootOf returns the device and the directory that are mounted at / for the process in dir.
+// procfs refuses the whole table if one mount has a blank in its options.
+func rootOf(dir string) (root string) {
+	mountinfo, _ := os.ReadFile(filepath.Join(dir, "mountinfo"))
+	for line := range strings.Lines(string(mountinfo)) {
 		if f := strings.Fields(line); len(f) > 4 && f[4] == "/" {
 			root = f[2] + " " + f[3]
 		}
@@ -167,16 +169,6 @@ func parse(name string, argv []string) (p Process, ok bool) {
 		Name: name, Argv: argv, File: *file, ConfigID: *id, PIDFile: *pidFile, Umask: *umask, KeepsAddresses: *keeps, SNMP: *snmp,
 		VRRP: *vrrp || !*lvs, LVS: *lvs || !*vrrp,
 	}, ok
-}
-
-// unitOf returns the service in the content of /proc/PID/cgroup, or "".
-func unitOf(cgroup string) string {
-	for line := range strings.SplitSeq(cgroup, "\n") {
-		if strings.HasSuffix(line, ".service") {
-			return filepath.Base(line)
-		}
-	}
-	return ""
 }
 
 func sameFile(a, b string) bool {

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"os"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster"
@@ -100,5 +99,5 @@ func (Linux) Probe(ctx context.Context, s doctor.Subject, plan doctor.Plan) (_ d
 
 // UnitsOfProcesses implements Host.
 func (Linux) UnitsOfProcesses(name string) map[int]string {
-	return service.UnitsOfProcesses(os.DirFS("/proc"), name)
+	return service.UnitsOfProcesses("/proc", name)
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/fstest"
 
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/testutil"
@@ -95,13 +94,14 @@ func TestWhichUnitSkipsTheBoot(t *testing.T) {
 }
 
 func TestServiceIsFoundByItsMainProcess(t *testing.T) {
-	proc := fstest.MapFS{}
+	proc := t.TempDir()
 	for pid, p := range map[string][2]string{
 		"10": {"hapee-lb", "hapee-3.0-lb"}, "11": {"hapee-lb", "hapee-3.0-lb"}, "21": {"java", "supervisor"},
 		"30": {"redis-server", "redis@a"}, "40": {"redis-server", "redis@b"}, "50": {"a-very-long-pro", "long"},
 	} {
-		proc[pid+"/comm"] = &fstest.MapFile{Data: []byte(p[0] + "\n")}
-		proc[pid+"/cgroup"] = &fstest.MapFile{Data: []byte("0::/system.slice/" + p[1] + ".service\n")}
+		testutil.Must(t, os.Mkdir(proc+"/"+pid, 0o700))
+		testutil.WriteFile(t, proc+"/"+pid+"/comm", p[0]+"\n", 0o600)
+		testutil.WriteFile(t, proc+"/"+pid+"/cgroup", "0::/system.slice/"+p[1]+".service\n", 0o600)
 	}
 	mains := map[string]int{"hapee-3.0-lb": 10, "supervisor": 20, "redis@a": 30, "redis@b": 40, "long": 50, "nginx": 60}
 	finder := Finder{

@@ -1,10 +1,9 @@
 package service
 
 import (
-	"io/fs"
-	"path"
-	"strconv"
 	"strings"
+
+	"github.com/raftvip/raftvip/internal/sys/systemctl"
 )
 
 // commLength is how much of a program's name the kernel keeps.
@@ -12,23 +11,14 @@ const commLength = 15
 
 // UnitsOfProcesses returns the systemd service of each process with a name, by its ID. proc is /proc.
 // It skips what it cannot read, because processes end at any time.
-func UnitsOfProcesses(proc fs.FS, name string) map[int]string {
+func UnitsOfProcesses(proc, name string) map[int]string {
 	units := make(map[int]string)
-	entries, _ := fs.ReadDir(proc, ".")
-	for _, e := range entries {
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil {
+	for _, p := range systemctl.Processes(proc) {
+		if comm, err := p.Comm(); err != nil || comm != name[:min(len(name), commLength)] {
 			continue
 		}
-		comm, _ := fs.ReadFile(proc, e.Name()+"/comm")
-		if string(comm) != name[:min(len(name), commLength)]+"\n" {
-			continue
-		}
-		cgroups, _ := fs.ReadFile(proc, e.Name()+"/cgroup")
-		for line := range strings.SplitSeq(string(cgroups), "\n") {
-			if unit, isService := strings.CutSuffix(path.Base(line), ".service"); isService && unitName.MatchString(unit) {
-				units[pid] = unit
-			}
+		if unit := strings.TrimSuffix(systemctl.ServiceOf(p), ".service"); unitName.MatchString(unit) {
+			units[p.PID] = unit
 		}
 	}
 	return units

@@ -9,17 +9,17 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
-	sd "github.com/coreos/go-systemd/v22/daemon"
+	"github.com/prometheus/procfs"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/server/audit"
+	"github.com/raftvip/raftvip/internal/sys/systemd"
 	"github.com/raftvip/raftvip/internal/transport/port"
 )
 
@@ -98,9 +98,9 @@ func (w *Witness) Run(ctx context.Context, ready func()) error {
 	api.Handle(control, api.PathWitnessAdd, w.Add)
 	api.Handle(control, api.PathWitnessRemove, w.Remove)
 	return w.run(ctx, nil, func(ctx context.Context) error {
-		sdNotify(sd.SdNotifyReady)
+		systemd.Socket{}.Ready()
 		ready()
-		defer sdNotify(sd.SdNotifyStopping)
+		defer systemd.Socket{}.Stopping()
 		return api.Serve(ctx, ln, audit.Requests(w.log, control))
 	})
 }
@@ -225,22 +225,15 @@ func (w *Witness) Status() api.WitnessStatus {
 	return st
 }
 
-// memory is what this process has of the machine's (proc_pid_statm(5)), 0 if unknown.
+// memory returns the resident size of this process, or 0 if it is unknown.
 func memory() int64 {
-	b, err := os.ReadFile("/proc/self/statm")
+	self, err := procfs.Self()
 	if err != nil {
 		return 0
 	}
-	fields := strings.Fields(string(b))
-	if len(fields) < 2 {
-		return 0
-	}
-	pages, _ := strconv.ParseInt(fields[1], 10, 64)
-	return pages * int64(os.Getpagesize())
+	sizes, _ := self.Statm() // 0 after an error
+	return int64(sizes.ResidentBytes())
 }
-
-// sdNotify tells systemd, if it listens. An error means only that it does not.
-func sdNotify(state string) { _, _ = sd.SdNotify(false, state) }
 
 // machineEvery is how old what is known of this machine may be: each cluster's node asks now
 // and then, and they are many.

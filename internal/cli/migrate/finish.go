@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
 	"time"
 
@@ -180,7 +179,7 @@ func (m *Migration) offerTracking(ctx context.Context, st api.Status) {
 	}
 	finder := units.Finder{
 		Units: func(process string) map[int]string {
-			return units.UnitsOfProcesses(os.DirFS(m.Host.Path("/proc")), process)
+			return units.UnitsOfProcesses(m.Host.Path("/proc"), process)
 		},
 		// A failed question only costs the offer: the migration has succeeded in any case.
 		Show: func(name string) (int, bool) {

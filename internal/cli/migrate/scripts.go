@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/keepalived"
+	"github.com/raftvip/raftvip/internal/sys/systemctl"
 )
 
 // This file finds the hooks that keepalived is running. They end with it, so raftvip must run them again.
@@ -81,25 +81,22 @@ var caughtSignals = regexp.MustCompile(`(?m)^SigCgt:\s*([0-9a-f]+)$`)
 // cleaningReaders returns the FIFOs' scripts that run and have a handler for SIGTERM. They get that signal when their
 // daemon ends, and may then stop what they have started. So the next script must be told the states.
 func (m *Migration) cleaningReaders() (all []keepalived.RunningHook) {
-	statuses, _ := filepath.Glob(m.Host.Path("/proc") + "/[0-9]*/status") // the pattern is valid
-	for _, path := range statuses {
-		// A process can end at any time.
-		line, _ := os.ReadFile(filepath.Join(filepath.Dir(path), "cmdline"))
-		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
-		s := Script{pid, strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")}
+	proc := m.Host.Path("/proc")
+	for _, p := range systemctl.Processes(proc) {
+		argv, _ := p.CmdLine() // a process can end at any time
 		for _, f := range m.file.FIFOs {
-			if f.Script == nil || s.Argv[len(s.Argv)-1] != f.Path {
+			if f.Script == nil || len(argv) == 0 || argv[len(argv)-1] != f.Path {
 				continue
 			}
-			if status, _ := os.ReadFile(path); catches(status, syscall.SIGTERM) {
-				all = append(all, keepalived.RunningHook{PID: pid, Lines: []config.Pos{f.Script.Pos}})
+			if status, _ := os.ReadFile(fmt.Sprintf("%s/%d/status", proc, p.PID)); catches(status, syscall.SIGTERM) {
+				all = append(all, keepalived.RunningHook{PID: p.PID, Lines: []config.Pos{f.Script.Pos}})
 			}
 		}
 	}
 	return all
 }
 
-// catches reads the text of /proc/PID/status.
+// catches reads the text of /proc/PID/status. procfs omits the masks of signals.
 func catches(status []byte, s syscall.Signal) bool {
 	found := caughtSignals.FindSubmatch(status)
 	if found == nil {

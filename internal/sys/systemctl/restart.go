@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 // RestartsThisService reports whether systemd stops the service of this process in order to start it again. That is
@@ -71,22 +72,12 @@ func restartOf(jobs []job, shown string) (r Restart) {
 
 // thisService returns the unit of this process, or "".
 func thisService() string {
-	cgroups, err := os.ReadFile("/proc/self/cgroup")
+	self, err := procfs.Self()
 	// systemd sets the variable, so a program that a login shell has started asks nothing.
 	if err != nil || os.Getenv("INVOCATION_ID") == "" || !Booted() {
 		return ""
 	}
-	return serviceIn(string(cgroups))
-}
-
-// serviceIn returns the service in the content of /proc/PID/cgroup, or "".
-func serviceIn(cgroups string) string {
-	for line := range strings.Lines(cgroups) {
-		if name := path.Base(strings.TrimSpace(line)); strings.HasSuffix(name, ".service") {
-			return name
-		}
-	}
-	return ""
+	return ServiceOf(self)
 }
 
 type job struct{ unit, kind, state string }

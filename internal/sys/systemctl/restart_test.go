@@ -1,15 +1,21 @@
 package systemctl
 
 import (
+	"os"
 	"reflect"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
 func TestServiceIsFoundInBothKindsOfControlGroups(t *testing.T) {
 	for _, cgroups := range []string{"0::/system.slice/raftvip.service\n", "3:cpu:/\n1:name=systemd:/system.slice/raftvip.service\n"} {
-		if got := serviceIn(cgroups); got != "raftvip.service" {
+		dir := t.TempDir()
+		testutil.Must(t, os.Mkdir(dir+"/1", 0o700))
+		testutil.WriteFile(t, dir+"/1/cgroup", cgroups, 0o600)
+		if got := ServiceOf(Processes(dir)[0]); got != "raftvip.service" {
 			t.Errorf("the service in %q is %q", cgroups, got)
 		}
 	}

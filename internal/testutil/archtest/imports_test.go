@@ -324,7 +324,7 @@ func TestInternalPackagesHaveOnlyListedImporters(t *testing.T) {
 		"internal/hook":               {[]string{"internal/daemon/reporting", "internal/monitor/dump"}, "only reporting passes the node's state to hooks"},
 		"internal/daemon/grouprunner": {[]string{"internal/daemon/reporting", "internal/daemon"}, "the API reaches a group's runner only through an interface"},
 		"internal/node/configfile":    {[]string{"internal/daemon/startup", "internal/daemon", "internal/cli", "internal/cli/migrate"}, "other packages take a parsed configuration"},
-		"internal/sys/systemd":        {[]string{"internal/daemon/startup", "internal/daemon/reporting", "internal/daemon/inplace", "internal/daemon", "internal/cli"}, "only packages that know the daemon's state may notify systemd"},
+		"internal/sys/systemd":        {[]string{"internal/daemon/startup", "internal/daemon/reporting", "internal/daemon/inplace", "internal/daemon", "internal/cli", "internal/witness"}, "only packages that know the daemon's or the witness's state may notify systemd"},
 		"internal/server":             {[]string{"internal/daemon/reporting", "internal/daemon/member", "internal/daemon", "internal/witness", "internal/cli"}, "lower layers must not depend on the API server"},
 		"internal/daemon":             {[]string{"internal/cli"}, "only the command line may start a daemon or a witness"},
 		"internal/witness":            {[]string{"internal/cli"}, "only the command line may start a daemon or a witness"},
