@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/transport/port"
 	"github.com/raftvip/raftvip/internal/wait"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 // Reports travel through the default group's leader, which relays them once a second. The leader of
@@ -174,7 +175,7 @@ func (n *Node) sendPush(ctx context.Context, id string, p push, lastPause time.D
 	defer cancel()
 	err := n.client.CallNode(ctx, id, n.State().Nodes[id].Address, pathPush, p, nil)
 	if refused, ok := errors.AsType[*state.Refusal](err); ok && refused.Code == state.CodeNotLeader {
-		return min(max(2*lastPause, reportAgain), reportInterval)
+		return backoff.Next(lastPause, reportAgain, reportInterval)
 	}
 	if err != nil {
 		n.log.Debug("cannot report to the leader", "leader", id, "error", err)

@@ -17,6 +17,7 @@ import (
 	"github.com/raftvip/raftvip/internal/transport/identity"
 	"github.com/raftvip/raftvip/internal/transport/port"
 	"github.com/raftvip/raftvip/internal/wait"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 const (
@@ -155,10 +156,10 @@ func (n *Node) keepReporting(ctx context.Context) {
 		}
 		known, _ := n.group.Leader() // read first, so that a leader elected meanwhile gets a report at once
 		again := make(<-chan time.Time)
-		if pause = min(2*pause, reportInterval); n.reportWhile(ctx, known) {
+		if n.reportWhile(ctx, known) {
 			pause = 0
 		} else {
-			pause = max(pause, reportAgain)
+			pause = backoff.Next(pause, reportAgain, reportInterval)
 			again = time.After(pause)
 		}
 		if groups := len(n.State().Groups); groups > 0 {

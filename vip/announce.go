@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net/netip"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 // busyPause is the delay before a frame is retried after the transmit queue was full.
@@ -226,7 +228,7 @@ func (k *Keeper) announceAgain(e *entry, now time.Duration) {
 	}
 	e.announce.result.failures++
 	e.announce.result.failedAt = now
-	at := now + min(announceRetry<<min(e.announce.result.failures-1, 10), announceRetryMax)
+	at := now + backoff.Nth(e.announce.result.failures, announceRetry, announceRetryMax)
 	if e.announce.fullAt = 0; e.announce.secondAt == 0 || at < e.announce.secondAt {
 		e.announce.secondAt = at
 	}

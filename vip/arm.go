@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/sys/syserr"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 // linksOf returns the links that the jobs are for, each once.
@@ -45,7 +46,7 @@ func (k *Keeper) guarded(jobs []*job, bad map[int]error, now time.Duration) []*j
 // unguarded postpones an add until the guard is attached to the link. It reports whether the state
 // changed.
 func (e *entry) unguarded(why error, now time.Duration) (changed bool) {
-	e.retry.backoff = min(max(2*e.retry.backoff, minUnguarded), maxUnguarded)
+	e.retry.backoff = backoff.Next(e.retry.backoff, minUnguarded, maxUnguarded)
 	e.retry.at = now + e.retry.backoff
 	changed = e.setState(StateWaiting, "interface "+e.want.Link+" is not guarded: "+why.Error(), now)
 	e.report.noGuard = true

@@ -3,6 +3,8 @@ package vip
 import (
 	"net/netip"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 // An entry is one address that is wanted or still held. The Run goroutine and the event watcher
@@ -139,7 +141,7 @@ func (e *entry) setState(s State, why string, now time.Duration) bool {
 func (r *retryState) failed(err error, now time.Duration) (first bool) {
 	first = r.lastErr == nil || r.lastErr.Error() != err.Error()
 	r.lastErr = err
-	r.backoff = min(max(2*r.backoff, minBackoff), maxBackoff)
+	r.backoff = backoff.Next(r.backoff, minBackoff, maxBackoff)
 	r.at = now + r.backoff
 	return first
 }

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
-	"github.com/raftvip/raftvip/internal/announce/schedule"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 const (
@@ -248,7 +248,7 @@ func (p *process) ended(s *session, r script.Result, ran time.Duration) {
 		p.failed = 0
 	}
 	p.failed++
-	pause := schedule.Backoff(time.Second, p.failed, lastStart)
+	pause := backoff.Nth(p.failed, time.Second, lastStart)
 	p.again, p.why = time.Now().Add(pause), s.why(r)
 	p.log.Warn("driver ended", "reason", p.why, "again_in", pause)
 	p.died()

@@ -1,6 +1,10 @@
 package hook
 
-import "time"
+import (
+	"time"
+
+	"github.com/raftvip/raftvip/internal/wait/backoff"
+)
 
 const (
 	// firstPause is the delay before retrying a command that did not complete. It doubles up to lastPause.
@@ -25,7 +29,7 @@ func (p pacing) after(now time.Time, complete, asksProvider bool) pacing {
 		limit = lastRoutedPause
 	}
 	if !complete || p.repeats {
-		p.pause = min(max(2*p.pause, firstPause), limit)
+		p.pause = backoff.Next(p.pause, firstPause, limit)
 	}
 	p.ended, p.repeats, p.failed = now, false, p.failed || !complete
 	return p

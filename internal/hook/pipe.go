@@ -20,6 +20,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/wait"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 const (
@@ -224,7 +225,7 @@ func (p *pipe) read(ctx context.Context, h *Hooks) {
 		case <-p.closing.Done():
 			return
 		}
-		pause = min(2*pause, lastPause)
+		pause = backoff.Next(pause, firstPause, lastPause)
 		p.resend.Store(true)
 		h.Wake()
 	}

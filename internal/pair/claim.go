@@ -11,6 +11,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/wait"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 const (
@@ -115,7 +116,7 @@ func (c *claimant) keepClaiming(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			c.report(PreflightOf(0, err))
 			wait.Notify(c.recheck)
-			pause = min(max(2*pause, claimRetryMin), claimRetryMax)
+			pause = backoff.Next(pause, claimRetryMin, claimRetryMax)
 			if wait.Sleep(ctx, pause) != nil {
 				return
 			}

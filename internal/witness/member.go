@@ -32,6 +32,7 @@ import (
 	"github.com/raftvip/raftvip/internal/transport/pki"
 	"github.com/raftvip/raftvip/internal/transport/port"
 	"github.com/raftvip/raftvip/internal/wait"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 const (
@@ -113,7 +114,7 @@ func (m *member) keep(ctx context.Context) {
 		if wait.Sleep(ctx, pause) != nil {
 			return
 		}
-		pause = min(2*pause, retryMax)
+		pause = backoff.Next(pause, retryMin, retryMax)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 // maxFaults is how many attempts have to fail before the addresses count as not announced.
@@ -188,7 +189,7 @@ func (s *State) requestAfter(r Reply) (message.Verb, time.Duration) {
 	case s.round.losses == 1:
 		return message.Ensure, 0
 	}
-	return message.Ensure, Backoff(firstPause, s.round.losses-1, lastPause) // another machine keeps taking them
+	return message.Ensure, backoff.Nth(s.round.losses-1, firstPause, lastPause) // another machine keeps taking them
 }
 
 func (s *State) ensured(now time.Duration, r Reply) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 const (
@@ -23,11 +24,6 @@ const (
 // move. Networks report changes late, and a delayed request of another node may take the addresses
 // back.
 var observePauses = [...]time.Duration{time.Second, 2 * time.Second, 7 * time.Second}
-
-// Backoff returns the nth delay of an exponential backoff from first up to last.
-func Backoff(first time.Duration, n int, last time.Duration) time.Duration {
-	return min(first<<min(max(n-1, 0), 16), last)
-}
 
 // jitter returns up to a tenth of a pause.
 func (r Reply) jitter(pause time.Duration) time.Duration {
@@ -56,7 +52,7 @@ func (r Reply) backoff(n int) time.Duration {
 	case class.Lasting():
 		first, last = lastPause, longPause
 	}
-	return max(Backoff(first, n, last), r.retryAfter())
+	return max(backoff.Nth(n, first, last), r.retryAfter())
 }
 
 // longestPause applies Timing.Retry to a failed request.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 const (
@@ -90,7 +91,7 @@ func (s *State) polledApart(now time.Duration, found location) time.Duration {
 		p.location, p.first, p.trusted, p.count = found, now, 0, 0
 	}
 	p.reached, p.count = true, p.count+1
-	routine := Backoff(firstPause, p.count, s.settings.Verify)
+	routine := backoff.Nth(p.count, firstPause, s.settings.Verify)
 	if found != withPeer {
 		s.split.unseenUntil = 0
 	}
@@ -128,7 +129,7 @@ func (s *State) pollFailed(r Reply) time.Duration {
 	p, t := &s.poll, s.settings.Timing
 	p.reached, p.vacant, p.count = r.Error.Class.Passing(), false, p.count+1
 	s.round.seen.holder = ""
-	routine := Backoff(firstPause, p.count, t.Verify)
+	routine := backoff.Nth(p.count, firstPause, t.Verify)
 	if awaitsAPI := r.Error.Class == message.Retryable && !s.split.claimed; awaitsAPI {
 		return min(routine, reachAgain, t.longestReadPause(r))
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 // firstPreflightPause is the delay after the first failed preflight check.
@@ -45,7 +46,7 @@ func (s *State) preflightReplied(now time.Duration, r Reply) {
 func (p preflight) pause(r Reply, t Timing) time.Duration {
 	pause := t.Preflight
 	if !r.OK {
-		pause = max(Backoff(firstPreflightPause, p.failed, t.Preflight), r.retryAfter())
+		pause = max(backoff.Nth(p.failed, firstPreflightPause, t.Preflight), r.retryAfter())
 	}
 	pause += r.jitter(pause)
 	// A standby that seems unfit gets no group, so it must notice the provider's recovery as soon as an owner.

@@ -17,6 +17,7 @@ import (
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 // hung is how long an ownership loop may stand still before the daemon counts as hung. The loop
@@ -83,7 +84,7 @@ func (o *Observers) ServePage(ctx context.Context, address string, listen func(s
 	if address != "" && o.Node != nil {
 		watching.Go(func() { o.watchOutages(ctx) })
 	}
-	for pause := time.Second; address != "" && ctx.Err() == nil; pause = min(2*pause, time.Minute) {
+	for pause := time.Second; address != "" && ctx.Err() == nil; pause = backoff.Next(pause, time.Second, time.Minute) {
 		ln, err := listen(address)
 		if err == nil {
 			o.Log.Info("serving metrics and the status page", "listen", ln.Addr().String())

@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/register"
 	"github.com/raftvip/raftvip/internal/wait"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 // A setting that could not be applied is retried after retryMin at first, and after retryMax at the
@@ -52,9 +53,9 @@ func (s *Service) follow(ctx context.Context) {
 
 func (s *Service) nextPause(last time.Duration) time.Duration {
 	if s.loginFailed {
-		return min(max(2*last, loginRetryMin), loginRetryMax)
+		return backoff.Next(last, loginRetryMin, loginRetryMax)
 	}
-	return min(max(2*last, retryMin), retryMax)
+	return backoff.Next(last, retryMin, retryMax)
 }
 
 // followOnce returns false if it must be retried. persists means that it has failed twice already.

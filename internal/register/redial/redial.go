@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/wait"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 const (
@@ -27,7 +28,7 @@ func Keep(ctx context.Context, check func(context.Context) error) {
 		if check(limited) == nil {
 			pause = interval
 		} else {
-			pause = min(2*pause, longestPause)
+			pause = backoff.Next(pause, interval, longestPause)
 		}
 		cancel()
 		if wait.Sleep(ctx, pause) != nil {

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 const (
@@ -55,7 +57,7 @@ func pauseAfter(failures int) time.Duration {
 	if failures == 0 {
 		return 0
 	}
-	return min(time.Second<<min(failures, 10), longestPause)
+	return backoff.Nth(failures+1, time.Second, longestPause)
 }
 
 // forgetFailures is called when the daemon works.

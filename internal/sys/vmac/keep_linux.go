@@ -14,6 +14,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/sys/nlwatch"
 	"github.com/raftvip/raftvip/internal/wait"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 // udev applies sysctl.d to each new interface a moment after its creation, and "sysctl --system" does so at any time.
@@ -52,7 +53,7 @@ func keepSettings(link netlink.Link, log *slog.Logger) (stop func(), err error) 
 			case <-changed:
 				pause = firstLook // the writer may have further settings
 			case <-time.After(pause):
-				pause = min(2*pause, longestLook)
+				pause = backoff.Next(pause, firstLook, longestLook)
 			}
 			// Open has written the same settings, so only the removal of the interface is expected here. doctor reads the result.
 			_ = restoreSettings(link, pause >= settledLook, log)

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 // A handshake is a node's most expensive operation, and all groups want a connection to a member at
@@ -76,7 +78,7 @@ func (g *dialGates) through(ctx context.Context, node string, dial func() error)
 		d.pause, d.next = 0, time.Time{}
 		return nil
 	}
-	d.pause = min(max(2*d.pause, dialPauseMin), dialPauseMax)
+	d.pause = backoff.Next(d.pause, dialPauseMin, dialPauseMax)
 	d.next = g.now().Add(d.pause)
 	return err
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/wait"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 // A Driver executes the daemon's requests for a "cloud" block. It implements driver.Driver and
@@ -110,7 +111,8 @@ func (d *Driver) ensure(ctx context.Context, p Provider, all []message.Address) 
 	// A move can change this machine's public source address, which breaks open connections.
 	defer d.gate.next.CloseIdleConnections()
 	var conflict error
-	for pause := 200 * time.Millisecond; ; pause = min(2*pause, conflictPause(ctx)) {
+	const firstPause = 200 * time.Millisecond
+	for pause := firstPause; ; pause = backoff.Next(pause, firstPause, conflictPause(ctx)) {
 		moveOf(ctx).unread = nil
 		did, err := p.Ensure(ctx, all)
 		changed = changed || did

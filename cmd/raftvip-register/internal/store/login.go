@@ -19,6 +19,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/announce/driver"
 	"github.com/raftvip/raftvip/internal/register"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 var (
@@ -163,16 +164,16 @@ type refusal struct {
 	err error
 	// files identifies the keys that were used. A login with other keys does not wait.
 	files           string
-	routine, urgent backoff
+	routine, urgent loginPause
 }
 
-type backoff struct {
+type loginPause struct {
 	pause time.Duration
 	until time.Time
 }
 
-func (b *backoff) extend(now time.Time, first, longest time.Duration) {
-	b.pause = min(max(2*b.pause, first), longest)
+func (b *loginPause) extend(now time.Time, first, longest time.Duration) {
+	b.pause = backoff.Next(b.pause, first, longest)
 	b.until = now.Add(b.pause)
 }
 

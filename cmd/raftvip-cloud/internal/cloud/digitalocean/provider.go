@@ -20,6 +20,7 @@ import (
 	"github.com/raftvip/raftvip/internal/announce/driver"
 	"github.com/raftvip/raftvip/internal/announce/message"
 	"github.com/raftvip/raftvip/internal/wait"
+	"github.com/raftvip/raftvip/internal/wait/backoff"
 )
 
 // Provider is a team of DigitalOcean, seen from one of its droplets.
@@ -135,7 +136,8 @@ func (p *Provider) assign(ctx context.Context, attempt string, r reserved, self 
 
 // wait waits until an action has brought a reserved IP to this droplet.
 func (p *Provider) wait(ctx context.Context, action *godo.Action, a message.Address, self int) error {
-	for pause := 100 * time.Millisecond; action.Status == godo.ActionInProgress; pause = min(2*pause, time.Second) {
+	const firstPoll = 100 * time.Millisecond
+	for pause := firstPoll; action.Status == godo.ActionInProgress; pause = backoff.Next(pause, firstPoll, time.Second) {
 		if wait.Sleep(ctx, pause) != nil {
 			return ctx.Err()
 		}
