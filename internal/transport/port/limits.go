@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // Limits on connections. Anyone who can reach the port can open one, so the cost of unauthenticated
@@ -191,77 +193,67 @@ func (pl *slot) leave() {
 	pl.in.dropLocked(pl)
 }
 
-// A budget is a token bucket with a rate per second and a burst size.
-type budget struct {
-	rate, burst float64
-	spent       float64
-	at          time.Time
-}
-
-func (b *budget) refill(now time.Time) {
-	if d := now.Sub(b.at); d > 0 {
-		b.spent = max(b.spent-d.Seconds()*b.rate, 0)
-		b.at = now
-	}
-}
-
-func (b *budget) left(now time.Time) bool {
-	b.refill(now)
-	return b.spent+1 <= b.burst
-}
-
-func (b *budget) spend(now time.Time) {
-	b.refill(now)
-	b.spent = min(b.spent+1, b.burst)
-}
-
 // A Limiter limits the rate of an event, per source and in total.
 type Limiter struct {
-	rate, burst float64
+	each  rate.Limit
+	burst int
 	// exempt frees a source that has spent nothing from the total limit. Otherwise one source that
 	// uses up the total would lock all others out.
 	exempt bool
 
 	mu      sync.Mutex
-	all     budget
-	sources map[netip.Prefix]*budget
+	all     *rate.Limiter
+	sources map[netip.Prefix]*rate.Limiter
+	// latest never goes back, although callers read the clock before they get mu. A rate.Limiter would refill twice for that time.
+	latest time.Time
 }
 
 // NewLimiter returns a Limiter with a rate per second and a burst for each source, and another pair
 // for all together. With exempt, a source that has spent nothing is not held to the total limit.
-func NewLimiter(rate, burst, allRate, allBurst float64, exempt bool) *Limiter {
-	return &Limiter{rate: rate, burst: burst, exempt: exempt, all: budget{rate: allRate, burst: allBurst}, sources: make(map[netip.Prefix]*budget)}
+func NewLimiter(each rate.Limit, burst int, all rate.Limit, allBurst int, exempt bool) *Limiter {
+	return &Limiter{each: each, burst: burst, exempt: exempt, all: rate.NewLimiter(all, allBurst), sources: make(map[netip.Prefix]*rate.Limiter)}
 }
+
+func (l *Limiter) advanceLocked(now time.Time) time.Time {
+	if now.After(l.latest) {
+		l.latest = now
+	}
+	return l.latest
+}
+
+func isFull(b *rate.Limiter, now time.Time) bool { return b.TokensAt(now) >= float64(b.Burst()) }
 
 // Allows reports whether the source may cause one more event.
 func (l *Limiter) Allows(source netip.Prefix, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	now = l.advanceLocked(now)
 	b, known := l.sources[source]
-	if known && !b.left(now) {
+	if known && b.TokensAt(now) < 1 {
 		return false
 	}
-	fresh := !known || b.spent == 0
-	return l.all.left(now) || l.exempt && fresh && (known || len(l.sources) < maxSources)
+	fresh := !known || isFull(b, now)
+	return l.all.TokensAt(now) >= 1 || l.exempt && fresh && (known || len(l.sources) < maxSources)
 }
 
-// Spend counts an event of the source.
+// Spend counts an event of the source. An empty bucket runs up no debt.
 func (l *Limiter) Spend(source netip.Prefix, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.all.spend(now)
+	now = l.advanceLocked(now)
+	l.all.AllowN(now, 1)
 	b, known := l.sources[source]
 	if !known {
 		if len(l.sources) >= maxSources {
-			maps.DeleteFunc(l.sources, func(_ netip.Prefix, b *budget) bool { b.refill(now); return b.spent == 0 })
+			maps.DeleteFunc(l.sources, func(_ netip.Prefix, b *rate.Limiter) bool { return isFull(b, now) })
 		}
 		if len(l.sources) >= maxSources {
 			return // only the total limit applies to untracked sources
 		}
-		b = &budget{rate: l.rate, burst: l.burst}
+		b = rate.NewLimiter(l.each, l.burst)
 		l.sources[source] = b
 	}
-	b.spend(now)
+	b.AllowN(now, 1)
 }
 
 type connKey struct{}
@@ -301,27 +293,21 @@ const (
 // A throttle rate-limits what one cluster's members send. All its connections wait when any of
 // them has exceeded the limit.
 type throttle struct {
-	now func() time.Time
-
-	mu    sync.Mutex
-	spent budget
+	mu    sync.Mutex // keeps the clock's readings in order
+	bytes *rate.Limiter
 }
 
-func newThrottle() *throttle {
-	return &throttle{now: time.Now, spent: budget{rate: throttleRate, burst: throttleBurst}}
-}
+func newThrottle() *throttle { return &throttle{bytes: rate.NewLimiter(throttleRate, throttleBurst)} }
 
 // take counts bytes, and returns how long to pause reading.
-func (t *throttle) take(bytes int) time.Duration {
+func (t *throttle) take(bytes int) (pause time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.spent.refill(t.now())
-	t.spent.spent += float64(bytes)
-	over := t.spent.spent - t.spent.burst
-	if over <= 0 {
-		return 0
+	now, most := time.Now(), t.bytes.Burst()
+	for ; bytes > 0; bytes -= most { // ReserveN refuses more than a burst
+		pause = t.bytes.ReserveN(now, min(bytes, most)).DelayFrom(now)
 	}
-	return time.Duration(over / t.spent.rate * float64(time.Second))
+	return pause
 }
 
 // wait counts bytes against the cluster's limit on a shared port, and pauses if it is exceeded.

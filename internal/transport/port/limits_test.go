@@ -102,3 +102,13 @@ func TestAttemptsAreLimitedPerSourceAndInTotal(t *testing.T) {
 		t.Errorf("%d sources are remembered after an hour", len(l.sources))
 	}
 }
+
+func TestTimesOutOfOrderEarnNoTokens(t *testing.T) {
+	l, source, now := NewLimiter(1, 3, 100, 100, false), netip.MustParsePrefix("192.0.2.1/32"), time.Unix(100, 0)
+	for _, at := range []time.Time{now, now.Add(-time.Second), now} {
+		l.Spend(source, at)
+	}
+	if l.Allows(source, now) {
+		t.Error("Allows is true after a whole burst")
+	}
+}

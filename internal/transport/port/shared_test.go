@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/transport/pki"
 )
@@ -158,26 +160,26 @@ func TestIdleConnectionsDoNotBlockTheSharedPort(t *testing.T) {
 }
 
 func TestThrottleLimitsTheReadRate(t *testing.T) {
-	now := time.Unix(1000, 0)
-	th := newThrottle()
-	th.now = func() time.Time { return now }
-	for read := 0; read < throttleBurst; read += 16 << 10 {
-		if wait := th.take(16 << 10); wait != 0 {
-			t.Fatalf("waits %s after %d bytes", wait, read)
+	testutil.Synctest(t, func(t *testing.T) {
+		th := newThrottle()
+		for read := 0; read < throttleBurst; read += 16 << 10 {
+			if wait := th.take(16 << 10); wait != 0 {
+				t.Fatalf("waits %s after %d bytes", wait, read)
+			}
 		}
-	}
-	// All that is read from now on is read at the rate, however many connections there are.
-	sum := time.Duration(0)
-	for range 100 {
-		sum = th.take(throttleRate / 100)
-	}
-	if sum < 990*time.Millisecond || sum > 1010*time.Millisecond {
-		t.Errorf("a second's worth takes %s", sum)
-	}
-	now = now.Add(sum + time.Second/10)
-	if wait := th.take(throttleRate / 20); wait != 0 {
-		t.Errorf("waits %s after a pause", wait)
-	}
+		// All that is read from now on is read at the rate, however many connections there are.
+		sum := time.Duration(0)
+		for range 100 {
+			sum = th.take(throttleRate / 100)
+		}
+		if sum < 990*time.Millisecond || sum > 1010*time.Millisecond {
+			t.Errorf("a second's worth takes %s", sum)
+		}
+		time.Sleep(sum + time.Second/10)
+		if wait := th.take(throttleRate / 20); wait != 0 {
+			t.Errorf("waits %s after a pause", wait)
+		}
+	})
 }
 
 // A member that sends without end is read at its cluster's pace, and others at theirs.
@@ -195,7 +197,7 @@ func TestSharedPortThrottlesEachCluster(t *testing.T) {
 		creds[name] = pki.NewCredentials(authority, name, nil)
 		p := New(s.Listen(authority.ServerNames()), creds[name], slog.New(slog.DiscardHandler), func(string, string) error { return nil }, func(string) string { return "" }, func(netip.Addr) bool { return false })
 		if name == "busy" {
-			p.throttle.spent = budget{rate: size / 2, burst: 1}
+			p.throttle.bytes = rate.NewLimiter(size/2, 1)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
