@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -101,8 +100,7 @@ func (srv *Server) NoteTerm(ctx context.Context, group string, term uint64, text
 	if err != nil {
 		return err
 	}
-	text = display.Clean(text)
-	text = strings.ToValidUTF8(text[:min(len(text), maxHistoryText)], "")
+	text = display.Cut(display.Clean(text), maxHistoryText)
 	for {
 		changed, moves := t.Group.Changed(), t.State().Moves
 		if i := slices.IndexFunc(moves, func(m state.Move) bool { return m.Term >= term && m.To != "" && !m.Loss }); i >= 0 {
