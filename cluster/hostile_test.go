@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
+	"github.com/hashicorp/yamux"
 
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
@@ -65,26 +66,47 @@ func (a *attacker) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(a.id), Addr: []byte("127.0.0.1:1")}
 }
 
-// connect opens a Raft connection to a node.
-func (a *attacker) connect(to *member) net.Conn {
+// connect opens a session with a node, and in it a stream to the default group.
+func (a *attacker) connect(to *member) *yamux.Stream {
 	a.t.Helper()
-	conn, err := tls.Dial("tcp", to.Advertise(), a.creds.Client(pki.ProtoRaft, ""))
+	conn, err := tls.Dial("tcp", to.Advertise(), a.creds.Client(pki.ProtoGroups, ""))
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	a.t.Cleanup(func() { conn.Close() })
-	if err := port.WriteGroup(conn, state.DefaultGroup); err != nil {
+	session, err := yamux.Client(conn, nil)
+	if err != nil {
 		a.t.Fatal(err)
 	}
-	return conn
+	a.t.Cleanup(func() { session.Close() })
+	stream, err := session.OpenStream()
+	if err == nil {
+		err = port.WriteGroup(stream, state.DefaultGroup)
+	}
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	return stream
 }
 
-// say sends one message on a new connection and returns the node's error, "" for
-// none; io.EOF's text if the node closed the connection.
+// say sends one message on a new stream, and returns the result of exchange. A harmless message goes
+// first. Its answer shows that the stream reaches Raft, so only the message can be why the node closes it.
 func (a *attacker) say(to *member, kind byte, body []byte) string {
 	a.t.Helper()
-	conn := a.connect(to)
-	defer conn.Close()
+	stream := a.connect(to)
+	defer stream.Session().Close()
+	if text := a.exchange(stream, kindAppend, messageOf(a.t, a.append(1))); text != "" {
+		a.t.Fatalf("an append of an old term gets no ordinary answer: %s", text)
+	}
+	text := a.exchange(stream, kind, body)
+	if _, err := stream.Session().Ping(); err != nil {
+		a.t.Fatalf("kind %d: the whole session has ended: %v", kind, err)
+	}
+	return text
+}
+
+// exchange returns the node's error, "" for none, or io.EOF's text if the node has closed the stream.
+func (a *attacker) exchange(conn net.Conn, kind byte, body []byte) string {
+	a.t.Helper()
 	go conn.Write(append([]byte{kind}, body...)) // the node may close it before it has all
 	conn.SetReadDeadline(time.Now().Add(15 * time.Second))
 	dec := codec.NewDecoder(conn, &codec.MsgpackHandle{})
@@ -140,32 +162,31 @@ func TestHostileMemberIsContained(t *testing.T) {
 	gap := a.append(term(), &raft.Log{Index: next + 9, Term: term(), Type: raft.LogNoop})
 	nils := append([]byte{0x81, 0xa7}, "Entries"...)
 	nils = append(append(nils, 0xdd, 0x02, 0, 0, 0), bytes.Repeat([]byte{0xc0}, 1<<20)...)
+	closed := io.EOF.Error()
 	for _, tt := range []struct {
-		name string
-		kind byte
-		body []byte
+		name, want string
+		kind       byte
+		body       []byte
 	}{
-		{"append of the last term", kindAppend, messageOf(t, a.append(1<<64-1))},
-		{"append of a term out of reach", kindAppend, messageOf(t, a.append(1<<40))},
-		{"vote in the last term", kindVote, messageOf(t, &raft.RequestVoteRequest{RPCHeader: a.header(), Term: 1<<64 - 1, LastLogIndex: 1 << 40, LastLogTerm: 1 << 40})},
-		{"nil entry", kindAppend, messageOf(t, a.append(term(), nil))},
-		{"entries with a gap", kindAppend, messageOf(t, gap)},
-		{"committed entries of another term", kindAppend, messageOf(t, a.append(term(), &raft.Log{Index: 1, Term: term() + 0, Type: raft.LogNoop}, &raft.Log{Index: 2, Term: term(), Type: raft.LogType(9)}))},
-		{"configuration of noise", kindAppend, messageOf(t, a.append(term(), entry(raft.LogConfiguration, []byte("noise"))))},
-		{"configuration with two nodes at one address", kindAppend, messageOf(t, a.append(term(), entry(raft.LogConfiguration, servers(one, raft.Server{ID: "x-2", Address: one.Address}))))},
-		{"peers of an old protocol", kindAppend, messageOf(t, a.append(term(), entry(raft.LogAddPeerDeprecated, []byte("x"))))},
-		{"snapshot with a configuration of noise", kindSnapshot, append(snapshot([]byte{0xc1}), "null"...)},
-		{"snapshot that is none", kindSnapshot, append(snapshot(servers(one)), "{{{{"...)},
-		{"list of nils", kindAppend, nils},
-		{"TimeoutNow", kindTimeoutNow, messageOf(t, &raft.TimeoutNowRequest{RPCHeader: a.header()})},
-		{"another member's name", kindAppend, messageOf(t, forged)},
-		{"unknown kind", 200, []byte{0xc0}},
+		{"append of the last term", "cannot be reached", kindAppend, messageOf(t, a.append(1<<64-1))},
+		{"append of a term out of reach", "cannot be reached", kindAppend, messageOf(t, a.append(1<<40))},
+		{"vote in the last term", "cannot be reached", kindVote, messageOf(t, &raft.RequestVoteRequest{RPCHeader: a.header(), Term: 1<<64 - 1, LastLogIndex: 1 << 40, LastLogTerm: 1 << 40})},
+		{"nil entry", "is missing", kindAppend, messageOf(t, a.append(term(), nil))},
+		{"entries with a gap", "follows entry", kindAppend, messageOf(t, gap)},
+		{"committed entries of another term", "invalid message", kindAppend, messageOf(t, a.append(term(), &raft.Log{Index: 1, Term: term() + 0, Type: raft.LogNoop}, &raft.Log{Index: 2, Term: term(), Type: raft.LogType(9)}))},
+		{"configuration of noise", "cannot be read", kindAppend, messageOf(t, a.append(term(), entry(raft.LogConfiguration, []byte("noise"))))},
+		{"configuration with two nodes at one address", "two servers", kindAppend, messageOf(t, a.append(term(), entry(raft.LogConfiguration, servers(one, raft.Server{ID: "x-2", Address: one.Address}))))},
+		{"peers of an old protocol", "an entry of type", kindAppend, messageOf(t, a.append(term(), entry(raft.LogAddPeerDeprecated, []byte("x"))))},
+		{"snapshot with a configuration of noise", "cannot be read", kindSnapshot, append(snapshot([]byte{0xc1}), "null"...)},
+		{"snapshot that is none", closed, kindSnapshot, append(snapshot(servers(one)), "{{{{"...)},
+		{"list of nils", closed, kindAppend, nils},
+		{"TimeoutNow", closed, kindTimeoutNow, messageOf(t, &raft.TimeoutNowRequest{RPCHeader: a.header()})},
+		{"another member's name", closed, kindAppend, messageOf(t, forged)},
+		{"unknown kind", closed, 200, []byte{0xc0}},
 	} {
 		before := victim.group.Position().Index
-		if text := a.say(victim, tt.kind, tt.body); text == "" {
-			t.Errorf("%s: not refused", tt.name)
-		} else {
-			t.Logf("%s: %s", tt.name, text)
+		if text := a.say(victim, tt.kind, tt.body); !strings.Contains(text, tt.want) {
+			t.Errorf("%s: the node says %q, want %q", tt.name, text, tt.want)
 		}
 		if now := term(); now > 1<<20 {
 			t.Fatalf("%s: the term is %d now", tt.name, now)

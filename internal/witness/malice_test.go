@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/yamux"
+
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/transport/beat"
@@ -24,8 +26,8 @@ import (
 // beats and requests without end, messages that announce more than they have, and
 // connections that stand still.
 // from is the node whose certificate and address are used. answered counts the bytes that the
-// witness sends to the attackers.
-func attack(ctx context.Context, t *testing.T, address string, secret pki.Secret, from *pairNode, answered *byteCount) (wait func()) {
+// witness sends to the attackers, and refused the oversized messages at which it has closed a working stream.
+func attack(ctx context.Context, t *testing.T, address string, secret pki.Secret, from *pairNode, answered *byteCount, refused *atomic.Int64) (wait func()) {
 	home := net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddrPort(from.address).Addr(), 0))
 	authority, err := pki.NewAuthority(secret)
 	if err != nil {
@@ -33,10 +35,13 @@ func attack(ctx context.Context, t *testing.T, address string, secret pki.Secret
 	}
 	creds := pki.NewCredentials(authority, from.Self().NodeID, nil)
 	var all sync.WaitGroup
+	dial := func(proto string) (*tls.Conn, error) {
+		return tls.DialWithDialer(&net.Dialer{Timeout: time.Second, LocalAddr: home}, "tcp", address, creds.Client(proto, ""))
+	}
 	each := func(proto string, speak func(net.Conn)) {
 		all.Go(func() {
 			for ctx.Err() == nil {
-				conn, err := tls.DialWithDialer(&net.Dialer{Timeout: time.Second, LocalAddr: home}, "tcp", address, creds.Client(proto, ""))
+				conn, err := dial(proto)
 				if err != nil {
 					time.Sleep(10 * time.Millisecond) // refused: that is the idea
 					continue
@@ -46,6 +51,39 @@ func attack(ctx context.Context, t *testing.T, address string, secret pki.Secret
 				speak(conn)
 				stop()
 				conn.NetConn().Close()
+			}
+		})
+	}
+	// The streams share one session, because a member's third session would close its first.
+	var streams sync.Mutex
+	var session *yamux.Session
+	open := func() (net.Conn, error) {
+		streams.Lock()
+		defer streams.Unlock()
+		if session == nil || session.IsClosed() {
+			conn, err := dial(pki.ProtoGroups)
+			if err != nil {
+				return nil, err
+			}
+			context.AfterFunc(ctx, func() { conn.NetConn().Close() })
+			config := yamux.DefaultConfig()
+			config.LogOutput = io.Discard
+			if session, err = yamux.Client(conn, config); err != nil {
+				return nil, err
+			}
+		}
+		return session.Open()
+	}
+	eachStream := func(speak func(net.Conn)) {
+		all.Go(func() {
+			for ctx.Err() == nil {
+				stream, err := open()
+				if err != nil {
+					time.Sleep(10 * time.Millisecond)
+					continue
+				}
+				speak(stream)
+				stream.Close()
 			}
 		})
 	}
@@ -66,18 +104,30 @@ func attack(ctx context.Context, t *testing.T, address string, secret pki.Secret
 				}
 			}
 		})
-		each(pki.ProtoRaft, func(conn net.Conn) {
+		eachStream(func(conn net.Conn) {
 			port.WriteGroup(conn, state.DefaultGroup)
+			// An empty AppendEntries request. Its answer shows that the stream reaches Raft.
+			conn.Write([]byte{0, 0x80})
+			if _, err := conn.Read(make([]byte, 1)); err != nil {
+				return
+			}
 			// An AppendEntries request with one value of a gigabyte.
 			conn.Write(binary.BigEndian.AppendUint32([]byte{0, 0xc6}, 1<<30))
-			junk := make([]byte, 64<<10)
-			for {
-				if _, err := conn.Write(junk); err != nil {
-					return
+			var writing sync.WaitGroup
+			defer writing.Wait()
+			writing.Go(func() {
+				for junk := make([]byte, 64<<10); ; {
+					if _, err := conn.Write(junk); err != nil {
+						return
+					}
 				}
+			})
+			if _, err := io.Copy(io.Discard, conn); err == nil && !conn.(*yamux.Stream).Session().IsClosed() {
+				refused.Add(1)
 			}
+			conn.SetWriteDeadline(time.Now())
 		})
-		each(pki.ProtoRaft, func(net.Conn) {
+		eachStream(func(net.Conn) {
 			select {
 			case <-ctx.Done():
 			case <-time.After(time.Duration(rand.IntN(1000)) * time.Millisecond):
@@ -120,7 +170,8 @@ func TestHostileClusterCannotCostAnotherItsLease(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var count byteCount
-	wait := attack(ctx, t, s.Listen, bad.secret, bad.nodes[1], &count)
+	var refused atomic.Int64
+	wait := attack(ctx, t, s.Listen, bad.secret, bad.nodes[1], &count, &refused)
 	// On a busy machine the attackers need longer to get this much out of the witness.
 	const enough = 32 << 10
 	most := int64(0)
@@ -140,6 +191,9 @@ func TestHostileClusterCannotCostAnotherItsLease(t *testing.T) {
 	t.Logf("%d KiB were answered; at most %d MiB were held, attackers and nodes included", answered>>10, most>>20)
 	if answered < enough || answered > 8<<20 {
 		t.Error("that was no attack, or one that had what it wanted")
+	}
+	if refused.Load() == 0 {
+		t.Error("no oversized message was refused")
 	}
 	if most > 512<<20 {
 		t.Errorf("%d MiB", most>>20)

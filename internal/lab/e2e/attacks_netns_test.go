@@ -20,6 +20,7 @@ import (
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
+	"github.com/hashicorp/yamux"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
@@ -69,6 +70,30 @@ func overTCP(from *netlab.Host, port uint16, config *tls.Config, sources ...neti
 	}
 }
 
+// streams opens streams in one session with each node, because a member's third session would close its first.
+func (d door) streams(t *testing.T) door {
+	var mu sync.Mutex
+	sessions := make(map[*Node]*yamux.Session)
+	config := yamux.DefaultConfig()
+	config.LogOutput = io.Discard
+	return func(ctx context.Context, n *Node) (net.Conn, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if s := sessions[n]; s == nil || s.IsClosed() {
+			conn, err := d(ctx, n)
+			if err != nil {
+				return nil, err
+			}
+			if s, err = yamux.Client(conn, config); err != nil {
+				return nil, err
+			}
+			t.Cleanup(func() { s.Close() })
+			sessions[n] = s
+		}
+		return sessions[n].Open()
+	}
+}
+
 // asUser connects to the control socket as a user without privileges.
 func asUser(ctx context.Context, n *Node) (conn net.Conn, err error) {
 	const uid, keep = 5000, ^uintptr(0)
@@ -94,8 +119,15 @@ func (d door) sends(text, want string) func(context.Context, *Node) error {
 			return err
 		}
 		defer conn.Close()
-		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		_, _ = conn.Write(payload) // the daemon may answer before it has read all
+		defer context.AfterFunc(ctx, func() { conn.SetDeadline(time.Now()); conn.Close() })()
+		if _, isStream := conn.(*yamux.Stream); isStream { // a stream that the daemon has closed blocks its writer
+			var writing sync.WaitGroup
+			defer writing.Wait()
+			defer conn.SetWriteDeadline(time.Unix(1, 0))
+			writing.Go(func() { _, _ = conn.Write(payload) })
+		} else {
+			_, _ = conn.Write(payload) // the daemon may answer before it has read all
+		}
 		answer, err := io.ReadAll(io.LimitReader(conn, 1024))
 		if err == nil {
 			_, err = io.Copy(io.Discard, conn)
@@ -207,18 +239,26 @@ func attacksOfAMember(t *testing.T, n *Node, term uint64) []attack {
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte("10.99.0.14:7355")}
 	frame := func(kind byte, message any) string {
 		var b bytes.Buffer
-		must(t, port.WriteGroup(&b, state.DefaultGroup))
 		b.WriteByte(kind)
 		must(t, codec.NewEncoder(&b, &codec.MsgpackHandle{}).Encode(message))
 		return b.String()
 	}
+	// A harmless message goes first. Its answer shows that the stream reaches Raft, where a refusal has no words.
+	var opening bytes.Buffer
+	must(t, port.WriteGroup(&opening, state.DefaultGroup))
+	opening.WriteString(frame(appendEntries, raft.AppendEntriesRequest{RPCHeader: header, Term: 1}))
+	const answered = "NoRetryBackoff" // a field of raft.AppendEntriesResponse
+	stream := overTCP(n.Host, nodePort, creds.Client(pki.ProtoGroups, "")).streams(t)
+	inRaft := func(name string, attackers int, text, want string) attack {
+		return attack{"member's " + name, attackers, stream.sends(opening.String()+text, want)}
+	}
 	const hangUp = "\xc8" // no kind of message, so that the daemon closes the connection
 	return []attack{
-		as(pki.ProtoRaft, "last term", 10, frame(appendEntries, raft.AppendEntriesRequest{RPCHeader: header, Term: 1<<64 - 1})+hangUp, "cannot be reached"),
-		as(pki.ProtoRaft, "nil entries", 10, frame(appendEntries, raft.AppendEntriesRequest{RPCHeader: header, Term: term, Entries: make([]*raft.Log, 1<<20)})+hangUp, ""),
-		as(pki.ProtoRaft, "broken configuration", 10, frame(appendEntries, raft.AppendEntriesRequest{RPCHeader: header, Term: term + 1, Entries: []*raft.Log{{Index: 1, Term: term + 1, Type: raft.LogConfiguration, Data: []byte(noise)}}})+hangUp, "invalid message"),
-		as(pki.ProtoRaft, "TimeoutNow", 10, frame(timeoutNow, raft.TimeoutNowRequest{RPCHeader: header})+hangUp, ""),
-		as(pki.ProtoRaft, "stalled snapshots", 30, frame(installSnapshot, raft.InstallSnapshotRequest{RPCHeader: header, SnapshotVersion: 1, Term: term, Size: state.MaxState})+megabyte, ""),
+		inRaft("last term", 10, frame(appendEntries, raft.AppendEntriesRequest{RPCHeader: header, Term: 1<<64 - 1})+hangUp, "cannot be reached"),
+		inRaft("nil entries", 10, frame(appendEntries, raft.AppendEntriesRequest{RPCHeader: header, Term: term, Entries: make([]*raft.Log, 1<<20)})+hangUp, answered),
+		inRaft("broken configuration", 10, frame(appendEntries, raft.AppendEntriesRequest{RPCHeader: header, Term: term + 1, Entries: []*raft.Log{{Index: 1, Term: term + 1, Type: raft.LogConfiguration, Data: []byte(noise)}}})+hangUp, "invalid message"),
+		inRaft("TimeoutNow", 10, frame(timeoutNow, raft.TimeoutNowRequest{RPCHeader: header})+hangUp, ""),
+		inRaft("stalled snapshots", 30, frame(installSnapshot, raft.InstallSnapshotRequest{RPCHeader: header, SnapshotVersion: 1, Term: term, Size: state.MaxState})+megabyte, answered),
 		as(pki.ProtoBeat, "noise for beats", 10, noise, ""),
 		as(pki.ProtoGroups, "noise for groups", 10, noise, ""),
 		as(pki.ProtoAPI, "forged releases", 10, post("/peer/release", fmt.Sprintf(`{"group":"default","term":%d,"seq":1000000,"from":%q,"to":%[2]q}`, term, id), 0), "does not follow"),
