@@ -84,7 +84,7 @@ func TestClonedNodeIsDetectedByAllMembers(t *testing.T) {
 					if err := m.meet(pki.ProtoBeat, id, run, boottime.Now(), ""); err == nil {
 						t.Error("a holder may send beats")
 					}
-					if err := m.meet(pki.ProtoRaft, id, run, boottime.Now(), ""); err == nil {
+					if err := m.meet(pki.ProtoGroups, id, run, boottime.Now(), ""); err == nil {
 						t.Errorf("%s speaks Raft with a holder", m.Self().Name)
 					}
 					if err := m.meet(pki.ProtoAPI, id, run, boottime.Now(), ""); err != nil {

@@ -21,9 +21,8 @@ import (
 
 // Application protocols (ALPN) that share the one TCP port.
 const (
-	ProtoRaft = "raftvip-raft/1"
 	ProtoBeat = "raftvip-beat/1"
-	// ProtoGroups is ProtoRaft for all groups in one connection.
+	// ProtoGroups carries the Raft messages of all groups in one connection.
 	ProtoGroups = "raftvip-groups/1"
 	ProtoAPI    = "raftvip-api/1"
 	ProtoJoin   = "raftvip-join/1"
@@ -278,7 +277,7 @@ func (c *Credentials) certificate() (*tls.Certificate, error) {
 func (c *Credentials) Server(authorize func(proto, nodeID string) error) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
-		NextProtos: []string{ProtoRaft, ProtoGroups, ProtoBeat, ProtoAPI, ProtoJoin},
+		NextProtos: []string{ProtoGroups, ProtoBeat, ProtoAPI, ProtoJoin},
 		ClientAuth: tls.RequestClientCert,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			return c.certificate()
@@ -403,7 +402,7 @@ func verifyChain(cs tls.ConnectionState, accepted []*x509.Certificate, now time.
 	return leaf.Subject.CommonName, nil
 }
 
-// PeerID returns the node ID of an established connection of ProtoRaft,
+// PeerID returns the node ID of an established connection of
 // ProtoGroups, ProtoBeat or ProtoAPI, or "".
 func PeerID(cs tls.ConnectionState) string {
 	if len(cs.PeerCertificates) == 0 {

@@ -111,7 +111,7 @@ func TestMembersOfOneClusterConnect(t *testing.T) {
 	// Each node derives the authority for itself.
 	lb1 := NewCredentials(newAuthority(t, secret), "lb1-id", nil)
 	lb2 := NewCredentials(newAuthority(t, secret), "lb2-id", nil)
-	for _, proto := range []string{ProtoRaft, ProtoAPI, ProtoJoin} {
+	for _, proto := range []string{ProtoGroups, ProtoAPI, ProtoJoin} {
 		for _, expect := range []string{"", "lb1-id"} {
 			h := connect(t, lb1, lb2.Client(proto, expect), nil)
 			if h.clientErr != nil || h.serverErr != nil {
@@ -145,7 +145,7 @@ func TestMembersOfOneClusterConnect(t *testing.T) {
 func TestOtherClusterIsRefused(t *testing.T) {
 	ours := NewCredentials(newAuthority(t, NewSecret()), "lb1-id", nil)
 	theirs := NewCredentials(newAuthority(t, NewSecret()), "lb1-id", nil)
-	for _, proto := range []string{ProtoRaft, ProtoAPI, ProtoJoin} {
+	for _, proto := range []string{ProtoGroups, ProtoAPI, ProtoJoin} {
 		h := connect(t, theirs, ours.Client(proto, "lb1-id"), nil)
 		if !errors.Is(h.clientErr, ErrOtherCluster) {
 			t.Errorf("%s: client got %v", proto, h.clientErr)
@@ -155,7 +155,7 @@ func TestOtherClusterIsRefused(t *testing.T) {
 		}
 	}
 	// A client that does not mind is refused by the server.
-	careless := ours.Client(ProtoRaft, "")
+	careless := ours.Client(ProtoGroups, "")
 	careless.VerifyConnection = nil
 	h := connect(t, theirs, careless, nil)
 	if !errors.Is(h.serverErr, ErrOtherCluster) || h.clientErr == nil || h.authorizedAs != "" {
@@ -168,9 +168,9 @@ func TestOtherClusterIsRefused(t *testing.T) {
 	}
 	forged := *leaf
 	forged.Certificate = [][]byte{leaf.Certificate[0], ours.authority.cert.Raw}
-	server := &tls.Config{Certificates: []tls.Certificate{forged}, NextProtos: []string{ProtoRaft, ProtoJoin}}
+	server := &tls.Config{Certificates: []tls.Certificate{forged}, NextProtos: []string{ProtoGroups, ProtoJoin}}
 	for name, client := range map[string]*tls.Config{
-		"member": ours.Client(ProtoRaft, "lb1-id"),
+		"member": ours.Client(ProtoGroups, "lb1-id"),
 		"join":   JoinClient(ours.authority.Pin(), nil, nil),
 	} {
 		if h := connectTo(t, server, client, &handshake{}); !errors.Is(h.clientErr, ErrOtherCluster) {
@@ -201,7 +201,7 @@ func TestHandshakeToleratesADayOfClockSkew(t *testing.T) {
 		{"client without a clock", noon, time.Unix(0, 0), "client"},
 		{"both without a clock", time.Unix(0, 0), time.Unix(60, 0), ""},
 	} {
-		h := connect(t, NewCredentials(a, "lb1-id", at(tc.server)), NewCredentials(a, "lb2-id", at(tc.client)).Client(ProtoRaft, ""), nil)
+		h := connect(t, NewCredentials(a, "lb1-id", at(tc.server)), NewCredentials(a, "lb2-id", at(tc.client)).Client(ProtoGroups, ""), nil)
 		err, made, now := h.clientErr, tc.server, tc.client
 		switch tc.refusedBy {
 		case "":
@@ -231,7 +231,7 @@ func TestHandshakeToleratesADayOfClockSkew(t *testing.T) {
 
 func TestWrongNodeIsRefused(t *testing.T) {
 	a := newAuthority(t, NewSecret())
-	h := connect(t, NewCredentials(a, "lb3-id", nil), NewCredentials(a, "lb2-id", nil).Client(ProtoRaft, "lb1-id"), nil)
+	h := connect(t, NewCredentials(a, "lb3-id", nil), NewCredentials(a, "lb2-id", nil).Client(ProtoGroups, "lb1-id"), nil)
 	var wrong *WrongNodeError
 	if !errors.As(h.clientErr, &wrong) || wrong.Want != "lb1-id" || wrong.Got != "lb3-id" {
 		t.Fatalf("client got %v", h.clientErr)
@@ -244,19 +244,19 @@ func TestWrongNodeIsRefused(t *testing.T) {
 func TestNoClientCertificateIsRefused(t *testing.T) {
 	a := newAuthority(t, NewSecret())
 	server := NewCredentials(a, "lb1-id", nil)
-	for _, proto := range []string{ProtoRaft, ProtoAPI} {
+	for _, proto := range []string{ProtoGroups, ProtoAPI} {
 		h := connect(t, server, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{proto}}, nil)
 		if !errors.Is(h.serverErr, ErrNoCertificate) || h.clientErr == nil || h.authorizedAs != "" {
 			t.Errorf("%s: server got %v, client %v, authorize asked for %q", proto, h.serverErr, h.clientErr, h.authorizedAs)
 		}
 	}
 	// Neither does a certificate without a name do.
-	h := connect(t, server, NewCredentials(a, "", nil).Client(ProtoRaft, ""), nil)
+	h := connect(t, server, NewCredentials(a, "", nil).Client(ProtoGroups, ""), nil)
 	if !errors.Is(h.serverErr, ErrNoCertificate) {
 		t.Errorf("certificate without a name: server got %v", h.serverErr)
 	}
 	// Asking for no protocol at all is no way around, not even for a member.
-	member := NewCredentials(a, "lb2-id", nil).Client(ProtoRaft, "")
+	member := NewCredentials(a, "lb2-id", nil).Client(ProtoGroups, "")
 	member.NextProtos, member.VerifyConnection = nil, nil
 	for _, client := range []*tls.Config{{InsecureSkipVerify: true}, member} {
 		asked := false
@@ -383,7 +383,7 @@ func TestCertificateIsRenewedBeforeItExpires(t *testing.T) {
 	}
 	// A config made long ago shows the renewed certificate.
 	now = noon
-	server, client := c.Server(func(string, string) error { return nil }), c.Client(ProtoRaft, "lb1-id")
+	server, client := c.Server(func(string, string) error { return nil }), c.Client(ProtoGroups, "lb1-id")
 	now = noon.Add(30 * 24 * time.Hour)
 	if h := connectTo(t, server, client, &handshake{}); h.clientErr != nil || h.serverErr != nil {
 		t.Errorf("a month later: client %v, server %v", h.clientErr, h.serverErr)
@@ -396,7 +396,7 @@ func TestCertificateFollowsAClockThatIsSetLate(t *testing.T) {
 	a := newAuthority(t, NewSecret())
 	c, other := NewCredentials(a, "lb1-id", func() time.Time { return now }), NewCredentials(a, "lb2-id", nil)
 	for _, refused := range []bool{true, false} {
-		if h := connect(t, c, other.Client(ProtoRaft, ""), nil); errors.Is(errors.Join(h.clientErr, h.serverErr), ErrClock) != refused {
+		if h := connect(t, c, other.Client(ProtoGroups, ""), nil); errors.Is(errors.Join(h.clientErr, h.serverErr), ErrClock) != refused {
 			t.Errorf("refused: want %v, client %v, server %v", refused, h.clientErr, h.serverErr)
 		}
 		now = time.Now()

@@ -55,9 +55,6 @@ func (p *Port) ForgetRemoved(removed func(id string) bool) {
 	p.dials.mu.Lock()
 	maps.DeleteFunc(p.dials.of, func(id string, _ *dialGate) bool { return removed(id) })
 	p.dials.mu.Unlock()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	maps.DeleteFunc(p.earlier, func(id string, _ time.Time) bool { return removed(id) })
 }
 
 // through calls dial once no other dial to the node is running, unless ctx ends first or the node

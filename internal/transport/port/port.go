@@ -70,10 +70,8 @@ type Port struct {
 	mu     sync.Mutex
 	closed bool
 	groups map[string]*StreamLayer
-	// sessions are the outbound sessions, by node ID. earlier records when a member was found not
-	// to support sessions.
+	// sessions are the outbound sessions, by node ID.
 	sessions map[string]*session
-	earlier  map[string]time.Time
 	conns    map[net.Conn]string // open connections, with the peer's node ID
 	wg       sync.WaitGroup
 }
@@ -95,7 +93,6 @@ func New(ln net.Listener, creds *pki.Credentials, log *slog.Logger, authorize fu
 		Beats:      newConnQueue(ln.Addr()),
 		groups:     make(map[string]*StreamLayer),
 		sessions:   make(map[string]*session),
-		earlier:    make(map[string]time.Time),
 		carriers:   ConnLimit{Max: maxSessions},
 		conns:      make(map[net.Conn]string),
 	}
@@ -322,8 +319,6 @@ func (p *Port) serve(ctx context.Context, raw net.Conn, config *tls.Config, at *
 	case pki.ProtoJoin:
 		tracked.Peer = ""
 		p.Join.put(tracked)
-	case pki.ProtoRaft:
-		p.toGroup(tracked)
 	case pki.ProtoGroups:
 		p.carry(tracked)
 	}

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log"
 	"net"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,7 +20,7 @@ import (
 
 // A node has one connection to each member for the Raft requests of all groups, with one stream for
 // each pending request. A handshake per group would cost more than everything else that a node
-// does. Older versions use one connection per request instead.
+// does.
 
 const (
 	// maxGathered limits the bytes queued for one member.
@@ -31,14 +30,9 @@ const (
 	// maxSessions limits a member's inbound sessions: the current one, and an old one that it has
 	// not closed yet.
 	maxSessions = 2
-	// earlierFor is how long a member is assumed not to support sessions after it has refused one.
-	earlierFor = time.Minute
 	// streamClosing is how long closing a stream waits for the other side.
 	streamClosing = 10 * time.Second
 )
-
-// errUnsupported means that the member runs an older version.
-var errUnsupported = errors.New("the member does not support one connection for all groups")
 
 // A session is a connection that carries streams.
 type session struct {
@@ -253,14 +247,11 @@ func (c *carried) failure(err error) error {
 // and back off after a failure.
 func (p *Port) stream(ctx context.Context, nodeID, address string, ownership bool) (net.Conn, error) {
 	s := p.sessionWith(nodeID)
-	var earlier net.Conn
 	dial := func() (err error) {
 		if s = p.sessionWith(nodeID); s != nil {
 			return nil
 		}
-		if s, err = p.begin(ctx, nodeID, address); errors.Is(err, errUnsupported) {
-			earlier, err = p.DialNode(ctx, pki.ProtoRaft, address, nodeID)
-		}
+		s, err = p.begin(ctx, nodeID, address)
 		return err
 	}
 	var err error
@@ -271,8 +262,8 @@ func (p *Port) stream(ctx context.Context, nodeID, address string, ownership boo
 	default:
 		err = dial()
 	}
-	if err != nil || earlier != nil {
-		return earlier, err
+	if err != nil {
+		return nil, err
 	}
 	stream, err := s.OpenStream()
 	if err != nil {
@@ -283,19 +274,8 @@ func (p *Port) stream(ctx context.Context, nodeID, address string, ownership boo
 
 // begin opens the session with a node, which carries the streams of all groups.
 func (p *Port) begin(ctx context.Context, nodeID, address string) (*session, error) {
-	p.mu.Lock()
-	known := p.earlier[nodeID]
-	p.mu.Unlock()
-	if time.Since(known) < earlierFor {
-		return nil, errUnsupported
-	}
 	conn, err := p.DialNode(ctx, pki.ProtoGroups, address, nodeID)
-	if err != nil && strings.Contains(err.Error(), "no application protocol") { // crypto/tls exports no error for this
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.earlier[nodeID] = time.Now()
-		return nil, errUnsupported
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	s, err := newSession(conn.(*Conn), yamux.Client)

@@ -138,24 +138,6 @@ func TestGroupsShareAConnection(t *testing.T) {
 	}
 }
 
-// TestMemberOfAnEarlierVersionGetsAConnectionPerGroup has a connection for each group.
-func TestMemberOfAnEarlierVersionGetsAConnectionPerGroup(t *testing.T) {
-	a, b := two(t)
-	echo(b, "g1")
-	a.earlier["b"] = time.Now()
-	conn, err := a.Layer("g1").Dial("b", b.ln.Addr().String(), 5*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	if got, err := said(conn, "x"); got != "axg1;" || err != nil {
-		t.Errorf("it answers %q, %v", got, err)
-	}
-	if _, ok := conn.(*carried); ok {
-		t.Error("it is asked for streams")
-	}
-}
-
 // TestSilentConnectionIsReplaced: a member that takes requests and answers nothing, on
 // any stream, is called anew. One group that hangs is not the others' fault.
 func TestSilentConnectionIsReplaced(t *testing.T) {
