@@ -33,7 +33,7 @@ type Health struct {
 	// Reason is the worst cause, or describes Maintenance, or says which node serves if there is no cause.
 	Reason string `json:"reason"`
 	// Summary is the first line of raftvip status after the state. It says who serves, or that nobody does, or that this
-	// node cannot tell, and then the worst cause. An older daemon omits it.
+	// node cannot tell, and then the worst cause.
 	Summary string `json:"summary,omitempty"`
 	// Causes lists all reasons why the state is not "healthy", worst first.
 	Causes []Cause `json:"causes,omitempty"`

@@ -44,7 +44,7 @@ type Status struct {
 	Announcers []Announcer `json:"announcers,omitempty"`
 	// Findings lists identity conflicts and diverged state that the members have detected.
 	Findings []identity.Finding `json:"findings,omitempty"`
-	// Problems lists what is wrong, worst first. Only an older daemon omits it.
+	// Problems lists what is wrong, worst first.
 	Problems []Problem `json:"problems,omitzero"`
 	// Warnings has a line for each of the problems.
 	Warnings []string `json:"warnings,omitempty"`
@@ -455,7 +455,7 @@ type Move struct {
 	From   string    `json:"from"`
 	To     string    `json:"to"`
 	Reason string    `json:"reason"`
-	// Cause is the one clause of Reason that names the cause. An older daemon omits it.
+	// Cause is the one clause of Reason that names the cause.
 	Cause string `json:"cause,omitempty"`
 	// Gap is the longest and GapLeast the shortest time that clients can have been without service,
 	// as far as the new owner knows. Each is 0 if unknown.

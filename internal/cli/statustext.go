@@ -454,7 +454,7 @@ func dash(s string) string { return cmp.Or(s, "-") }
 // printTimeout prints the heartbeat timeout in force, why it has that value, and how to fix it.
 func printTimeout(w io.Writer, c api.Cluster) {
 	h, timeout := c.Heartbeat, time.Duration(c.HeartbeatTimeout*float64(time.Second)).Round(time.Millisecond)
-	if h.Mode == "" || timeout == 0 { // an older daemon, or no cluster yet
+	if h.Mode == "" || timeout == 0 { // no cluster yet
 		return
 	}
 	text := h.Mode
@@ -486,7 +486,7 @@ func versionsText(st api.Status) string {
 		return ""
 	}
 	if upgraded := !mixed && len(nodes) == len(st.Nodes); upgraded {
-		return fmt.Sprintf("all nodes run %s; feature level %d, which rises by itself when needed", st.Program, level)
+		return fmt.Sprintf("all nodes run %s; feature level %d, which rises by itself", st.Program, level)
 	}
 	return fmt.Sprintf("%s; feature level %d", strings.Join(nodes, ", "), level)
 }

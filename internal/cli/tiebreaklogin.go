@@ -38,7 +38,7 @@ func (s sshSetup) run() error {
 	if _, refused := errors.AsType[*state.Refusal](err); refused {
 		return err
 	} else if len(out.Nodes) != 2 {
-		return nil // an older daemon, or one that will refuse the setting and say why
+		return nil // the daemon will refuse the setting and say why
 	}
 	here := out.Nodes[0]
 	if err := s.confirm(here); err != nil {

@@ -15,7 +15,7 @@ func TestVersionsLineTellsAFinishedUpgrade(t *testing.T) {
 		want  string
 	}{
 		{"2.0", state.FeatureLevel, ""},
-		{"2.0", 10, "all nodes run 2.0; feature level 10, which rises by itself when needed"},
+		{"2.0", 10, "all nodes run 2.0; feature level 10, which rises by itself"},
 		{"1.0", 10, "lb1 2.0, lb2 1.0; feature level 10"},
 		{"", 10, "lb1 2.0; feature level 10"},
 		{"1.0", state.FeatureLevel, fmt.Sprint("lb1 2.0, lb2 1.0; feature level ", state.FeatureLevel)},

@@ -6,7 +6,7 @@ import (
 )
 
 // warnIfGroupNeeded reports a numeric user that cannot run without a group. It only warns, because
-// older releases start with such a file.
+// 1.1.0 starts with such a file.
 func (l *loader) warnIfGroupNeeded(pos syntax.Pos, keyword, user, group string) {
 	if l.needsGroup(user, group) {
 		l.warnf(pos, "%s %s: %v", keyword, shorten(user), script.ErrNeedsGroup)

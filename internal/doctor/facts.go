@@ -66,7 +66,7 @@ type Facts struct {
 	Fsync      time.Duration `json:"fsync"`
 	FsyncError string        `json:"fsync_error,omitempty"`
 	Heartbeat  time.Duration `json:"heartbeat"`
-	// File is the node's configuration as it is on the disk; nil of an older node.
+	// File is the node's configuration as it is on the disk, or nil.
 	File *File `json:"file,omitempty"`
 	// Filters are the firewall's rules that drop what raftvip or VRRP sends,
 	// FilterError why they cannot be read.

@@ -45,7 +45,7 @@ func (f Filter) Seen() string {
 	return f.Packet + " may be dropped by " + f.Rule
 }
 
-// Do says how to open raftvip's port. An older node sends no Fix.
+// Do says how to open raftvip's port.
 func (f Filter) Do() string { return cmp.Or(f.Fix, "allow raftvip's TCP port between the nodes") }
 
 // Outgoing reports whether the packet is one that this node sends.

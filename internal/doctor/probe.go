@@ -73,7 +73,7 @@ type Seen struct {
 	FromInterface string   `json:"from_interface"`
 	Interface     string   `json:"interface"`
 	Rounds        RoundSet `json:"rounds"`
-	// Largest is the size of the largest IP packet; 0 from an older node.
+	// Largest is the size of the largest IP packet.
 	Largest int `json:"largest,omitempty"`
 }
 

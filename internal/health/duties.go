@@ -23,7 +23,7 @@ type Duties struct {
 	File      string   `json:"file,omitempty"`
 	// Migrated is true if the node starts from the file that migrate has written.
 	Migrated bool `json:"migrated,omitempty"`
-	// Acting are those of Instances that have routes, or hooks apart from their sync group's. Version 0.7.0 omits it.
+	// Acting are those of Instances that have routes, or hooks apart from their sync group's.
 	Acting []string `json:"acting,omitempty"`
 	// MasterDown and CheckCycle are those of policy.Node. Only the node itself needs the second.
 	MasterDown time.Duration `json:"master_down,omitempty"`

@@ -13,7 +13,7 @@ import (
 )
 
 // On the wire, the check URL is one of the services and the required URL is a term of each instance, because
-// older members read them there. This file gives all signals one shape.
+// 1.1.0 reads them there. This file gives all signals one shape.
 
 // Failures returns the signals that fail in a report, each once.
 func (h GroupReport) Failures() (all policy.Failures) {

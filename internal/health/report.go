@@ -108,7 +108,7 @@ type VirtualRouter struct {
 	Source netip.Addr `json:"source"`
 	// Master: it is VRRP master.
 	Master bool `json:"master,omitempty"`
-	// NoMaster, Due and Delayed are those of vrrp.Member. Versions up to 1.0.0-rc.1 omit them.
+	// NoMaster, Due and Delayed are those of vrrp.Member.
 	NoMaster bool `json:"no_master,omitempty"`
 	Due      bool `json:"due,omitempty"`
 	Delayed  bool `json:"delayed,omitempty"`

@@ -27,7 +27,7 @@ type Preflight struct {
 	// Done is false until the first test has ended.
 	Done  bool   `json:"done,omitempty"`
 	Fault string `json:"fault,omitempty"`
-	// Cause is the state.Refusal.Cause of Fault. Releases up to 0.6.0 send none.
+	// Cause is the state.Refusal.Cause of Fault.
 	Cause string `json:"cause,omitempty"`
 	// Took is how long the register needed.
 	Took time.Duration `json:"took,omitempty"`

@@ -71,7 +71,7 @@ func Relay(d Decision, t Tenure, self Node, nodes []Node) Decision {
 	if lost < 0 || via < 0 {
 		return d
 	}
-	// A witness of 0.8.0 or older hands the group back if it finds no better node.
+	// A witness that has handed the group back has found no better node.
 	if cameBack := nodes[via].HandedOver && !t.WasFit; cameBack {
 		return d
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // outputAfter matches the Text of a failed run, with the colon that introduces the output. It must also match the
-// sentences that earlier releases have stored in the history, or send as members.
+// sentences that earlier releases have stored in the history.
 var outputAfter = regexp.MustCompile(`((?:failed \(exited with status \d+\)|failed due to signal \d+ \([^)]*\)|timed out after [\w.µ]+|` +
 	`was ended: [^:]*|ended without an answer)(?: on the owner \S+)?): `)
 

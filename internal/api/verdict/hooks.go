@@ -70,7 +70,7 @@ func afterColon(text string) string {
 	return ": " + text
 }
 
-// hooks judges the last runs on this node. They include those of "vrrp only", and those of an older daemon.
+// hooks judges the last runs on this node. They include those of "vrrp only".
 func hooks(j *judge) {
 	for _, h := range j.Hooks {
 		name := h.Hook

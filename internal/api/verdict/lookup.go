@@ -48,7 +48,7 @@ func failing(in check.InstanceReport) (names []string) {
 }
 
 // includes reports whether an instance or sync group is part of an ownership group. A group
-// without addresses is taken to include all, because an older daemon does not name its instances.
+// without addresses names no instances, so it is taken to include all.
 func includes(g api.Group, name string) bool {
 	return g.Name == name || len(g.Addresses) == 0 || slices.ContainsFunc(g.Addresses, func(a api.Address) bool { return a.Instance == name })
 }

@@ -43,7 +43,7 @@ func (j *judge) onlyDrainedVotersLost() bool {
 			return false
 		}
 	}
-	// An older leader counts the silent voters, but does not name them.
+	// A silent voter that is not among the nodes is no planned absence.
 	return j.Cluster.Reachable == 0 || j.Cluster.Voters-j.Cluster.Reachable <= missing
 }
 

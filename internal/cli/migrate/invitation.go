@@ -19,12 +19,11 @@ type invitation struct {
 	digest string
 	// barred has the numbers of the instances that the cluster cannot take over; see numberOf.
 	barred []string
-	// masters are the VRRP masters outside the cluster that the inviting machine has heard. Older releases take them
-	// for the numbers of no instance.
+	// masters are the VRRP masters outside the cluster that the inviting machine has heard.
 	masters []netip.Addr
 	// inPlace means that the cluster lets a drained machine join without preempting it.
 	inPlace bool
-	// naming comes last in the text, where older releases take it for the number of no instance.
+	// naming comes last in the text.
 	naming naming
 }
 

@@ -54,7 +54,7 @@ func TestDescribe(t *testing.T) {
 	}
 }
 
-func TestSingleWriterIsRecognisedByCodeOrOldWording(t *testing.T) {
+func TestSingleWriterIsRecognisedByItsCause(t *testing.T) {
 	for _, err := range []error{
 		&state.Refusal{Cause: causeSingleWriter, Message: "any wording"},
 	} {

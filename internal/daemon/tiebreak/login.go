@@ -28,7 +28,7 @@ func (s *Service) logins(ctx context.Context, in api.TiebreakLoginRequest) (api.
 	err = s.node.Call(ctx, peer.Address, pathLogin, in, &there)
 	if _, refused := errors.AsType[*state.Refusal](err); refused {
 		return api.TiebreakLogins{}, err
-	} else if err != nil { // as from an older release
+	} else if err != nil { // the change itself reports a peer that does not answer
 		return api.TiebreakLogins{}, nil
 	}
 	there.Name = peer.Name

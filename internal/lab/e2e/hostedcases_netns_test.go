@@ -226,40 +226,15 @@ func TestHostedCaseOfNoAddressOnALAN(t *testing.T) {
 	f.says(lb2, "raftvip status", "lb2")
 }
 
-// The release before tiebreak routed.
-const beforeRouted = "f0898e76"
-
-func TestHostedCaseOfAnUpgrade(t *testing.T) {
+func TestHostedCaseOfARecovery(t *testing.T) {
 	s := newHostedSite(t, hostedIPv4, netlab.Options{})
-	older, current := get[string](t)(buildCommit(t.TempDir(), beforeRouted, "./cmd/raftvip")), binary(t)
-	replace := func(m *netlab.Machine, program string) {
-		must(t, m.Install(program, "/usr/sbin/raftvip.new", 0o755))
-		s.run(m, "mv /usr/sbin/raftvip.new /usr/sbin/raftvip && systemctl try-restart raftvip-scripts raftvip")
-	}
 	for _, m := range s.machines {
-		replace(m, older)
 		must(t, m.WriteFile(hookPath, hidingHook, 0o755))
 		s.run(m, "printf 'vrrp_instance default {\nnotify_master "+hookPath+" root\n}\n' >>"+ownFile)
 	}
 	s.run(s.lb2, joinCommand.FindString(s.run(s.lb1, fmt.Sprintf("raftvip init --vip %v/32@eth0 --now", s.failover)))+" --now")
-	roll := func(m *netlab.Machine, program string) {
-		replace(m, program)
-		s.waitVoters(m, "raftvip", 2)
-		s.prints(m, "raftvip status", "cannot take over (tiebreak owner)")
-	}
-	roll(s.lb1, current)
-	roll(s.lb2, current)
-	roll(s.lb2, older)
-	s.refuses(s.lb1, "raftvip tiebreak set routed", "runs an older raftvip")
-	roll(s.lb2, current)
-	s.prints(s.lb1, "raftvip status", "raftvip tiebreak set routed")
+	s.waitVoters(s.lb1, "raftvip", 2)
 	s.run(s.lb1, "raftvip tiebreak set routed")
-	s.awaitHealthyPair()
-
-	replace(s.lb2, older)
-	s.prints(s.lb2, "journalctl -u raftvip", "feature level 12")
-	replace(s.lb2, current)
-	s.run(s.lb2, "systemctl restart raftvip")
 	s.awaitHealthyPair()
 
 	s.run(s.lb1, "raftvip backup --with-secret /root/lb.backup")

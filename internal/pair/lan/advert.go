@@ -46,7 +46,7 @@ const (
 	justAnswered
 	cutOff
 	stopping
-	// named means that a second tag follows, which names the pair. Older versions ignore both.
+	// named is always set. Without it, 1.1.0 would not check the second tag, which names the pair.
 	named
 )
 
@@ -80,8 +80,8 @@ func pairTagOf(key, body []byte, nodes [2]string) []byte {
 	return tagOf(key, append([]byte(nodes[0]+" "+nodes[1]+" "), body...))
 }
 
-// tagsOf returns what follows the body of an advertisement with these flags.
-func (f flags) tagsOf(key, body []byte, nodes [2]string) []byte {
+// tagsOf returns what follows the body of an advertisement.
+func tagsOf(key, body []byte, nodes [2]string) []byte {
 	return slices.Concat(tagOf(key, body), pairTagOf(key, body, nodes))
 }
 
@@ -94,7 +94,7 @@ func (a advert) seal(key []byte, nodes [2]string) []byte {
 			b = binary.BigEndian.AppendUint16(b, uint16(min(max(n, 0), math.MaxUint16)))
 		}
 	}
-	return append(b, a.tagsOf(key, b, nodes)...)
+	return append(b, tagsOf(key, b, nodes)...)
 }
 
 // openAdvert reads an advertisement that one of the keys has sealed, unless it names another pair. Padding may follow it.
@@ -104,7 +104,7 @@ func openAdvert(b []byte, keys [][]byte, nodes [2]string) (advert, bool) {
 	}
 	end := headLen + int(b[5])*entryLen
 	sealed := func(key []byte) bool {
-		tags := flags(b[4]).tagsOf(key, b[:end], nodes)
+		tags := tagsOf(key, b[:end], nodes)
 		return len(b) >= end+len(tags) && hmac.Equal(tags, b[end:end+len(tags)])
 	}
 	if len(b) < end || !slices.ContainsFunc(keys, sealed) {

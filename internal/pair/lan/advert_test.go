@@ -21,8 +21,16 @@ var (
 // Nodes of different versions exchange this format.
 func TestFormatOfAnAdvertisement(t *testing.T) {
 	const want = "52565031" + "09" + "01" + "0000000000000002" + "0000000000000001" + "e35e00df" + "04" + "0003" + "0096"
-	if got := hex.EncodeToString(example.seal(key, nodes)); got[:len(got)-2*tagLen] != want {
-		t.Errorf("%s, want %s and a tag", got, want)
+	sealed := example.seal(key, nodes)
+	body, tags := sealed[:len(sealed)-2*tagLen], sealed[len(sealed)-2*tagLen:]
+	if got := hex.EncodeToString(body); got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+	if want := slices.Concat(tagOf(key, body), tagOf(key, append([]byte("a-1 b-2 "), body...))); !slices.Equal(tags, want) {
+		t.Errorf("the tags are %x, want %x", tags, want)
+	}
+	if _, ok := openAdvert(sealed, [][]byte{key}, [2]string{"a-1", "c-3"}); ok {
+		t.Error("another pair reads it")
 	}
 }
 

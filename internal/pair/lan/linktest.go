@@ -26,12 +26,11 @@ type Heard struct {
 	Probe   bool     `json:"probe"`
 	Answers bool     `json:"answers"`
 	MACs    []string `json:"macs"`
-	// Advertises is false in versions without advertisements. Addr is where the gateway can send them.
+	// Advertises and Beacons are always set, because 1.1.0 reads them. Addr is where the gateway can send advertisements.
 	Advertises bool       `json:"advertises,omitempty"`
 	Addr       netip.Addr `json:"addr,omitzero"`
-	// Beacons is false in versions that return no Beacon.
-	Beacons bool `json:"beacons,omitempty"`
-	// Station is the node's on the link of the test. It is zero in versions without unicasts.
+	Beacons    bool       `json:"beacons,omitempty"`
+	// Station is the node's on the link of the test.
 	Station Station `json:"station,omitzero"`
 }
 

@@ -17,7 +17,7 @@ func TestStationsBelongToOnePeer(t *testing.T) {
 		unsaved    bool
 	}{
 		"the same again":     {"b", "eth0", front, front, false},
-		"an older version":   {"b", "eth0", Station{}, front, false},
+		"no station":         {"b", "eth0", Station{}, front, false},
 		"a new address":      {"b", "eth0", back, back, true},
 		"a second link":      {"b", "eth1", back, front, true},
 		"a replaced machine": {"c", "eth1", back, Station{}, true},

@@ -50,8 +50,7 @@ func NewBoot() string {
 
 var bootText = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
-// Text returns the form of r that is used in certificates. ParseRun parses it. Older versions of
-// raftvip send no Run, so their processes cannot be told apart.
+// Text returns the form of r that is used in certificates. ParseRun parses it.
 func (r Incarnation) Text() string {
 	return fmt.Sprintf("%s.%d.%d.%d", r.Boot, r.Generation, r.Start.Term, r.Start.Index)
 }

@@ -140,9 +140,6 @@ func postJSON(ctx context.Context, client *http.Client, host, address, path stri
 		if json.Unmarshal(answer, &r) == nil && r.Message != "" {
 			return &r
 		}
-		if resp.StatusCode == http.StatusNotFound {
-			return fmt.Errorf("call %s: the reply has status %s: %w", address, resp.Status, errors.ErrUnsupported)
-		}
 		return fmt.Errorf("call %s: the reply has status %s", address, resp.Status)
 	}
 	if out == nil {

@@ -103,26 +103,14 @@ func TestSharedPortTellsClustersApart(t *testing.T) {
 		}
 	}
 
-	// Older programs name a host or nothing. Where they are tells what they mean, if that
-	// is one cluster.
-	old := func(n *tenant, host string) *tls.Config {
-		c := n.creds.Client(pki.ProtoAPI, "")
-		c.ServerName = host
-		return c
-	}
-	home := func(ip netip.Addr) bool { return ip == netip.MustParseAddr("127.0.0.1") }
-	if _, err := ask(s, old(b, "w1.example")); !errors.Is(err, ErrNotServed) {
-		t.Errorf("from nowhere: %v", err)
-	}
-	b.branch.Know(home)
+	// A member's address does not replace the name of its cluster.
+	b.branch.Know(func(netip.Addr) bool { return true })
 	for _, host := range []string{"w1.example", ""} {
-		if got, err := ask(s, old(b, host)); err != nil || got != "b" {
-			t.Errorf("older member, naming %q: answered by %q, %v", host, got, err)
+		c := b.creds.Client(pki.ProtoAPI, "")
+		c.ServerName = host
+		if _, err := ask(s, c); !errors.Is(err, ErrNotServed) {
+			t.Errorf("naming %q: %v", host, err)
 		}
-	}
-	a.branch.Know(home)
-	if _, err := ask(s, old(b, "")); !errors.Is(err, ErrNotServed) {
-		t.Errorf("from the home of two clusters: %v", err)
 	}
 
 	// One that has gone is refused in words, and the others stay.
