@@ -171,6 +171,7 @@ func writeImported(from, to, raft string) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(f, "%s\n%s", raft, text)
+	// After the raft block, a byte-order mark would become part of a keyword.
+	_, err = fmt.Fprintf(f, "%s\n%s", raft, strings.TrimPrefix(string(text), "\ufeff"))
 	return errors.Join(err, f.Sync(), f.Close())
 }

@@ -112,6 +112,7 @@ func TestRefusalComesBeforeAnyChange(t *testing.T) {
 		"(process 76) does not run as root":    func(h *fakeHost) { h.unprivileged, h.old.active = h.Keepalived(), false },
 		"is not the main process":              func(h *fakeHost) { h.properties["MainPID"] = "0" },
 		"keepalived.conf:2: priority 300":      func(h *fakeHost) { h.write(oldFile, "vrrp_instance V {\npriority 300\n}\n") },
+		"conf:1: the lines end in CR alone":    func(h *fakeHost) { h.write(oldFile, strings.ReplaceAll("# lb1\n"+instance, "\n", "\r")) },
 		"has no vrrp_instance":                 func(h *fakeHost) { h.write(oldFile, virtualServer) },
 		"raftvip.conf:2: guard none":           func(h *fakeHost) { h.write(configfile.DefaultConfigPath, "raft {\nguard none\n}\n") },
 		"already belongs to a raftvip cluster": func(h *fakeHost) { h.write(identity, "{}") },
