@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/testutil"
+	"github.com/raftvip/raftvip/internal/testutil/oldcluster"
 	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
@@ -69,6 +71,58 @@ func TestNodeThatIsTooOldDoesNotLead(t *testing.T) {
 		check(lb1)
 		if leading(lb1) != nil {
 			t.Error("it leads with a log that it does not understand")
+		}
+	})
+}
+
+func TestOlderMemberKeepsTheLevel(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const old = 7
+		all, _ := threeNodes(t)
+		lb3 := all[2].Self().NodeID
+		for _, m := range all {
+			m.stop()
+			if err := oldcluster.SetLevel(m.dir, old); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for i, m := range all[:2] {
+			var err error
+			if all[i], err = openMember(t, m.dir, m.Advertise()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var leader *member
+		testutil.Eventually(t, "a leader", func() bool { leader = leading(all[:2]...); return leader != nil })
+		follower := all[0]
+		if follower == leader {
+			follower = all[1]
+		}
+		reportsFor := func(level int) {
+			for range 10 {
+				leader.reports.put(SeenReport{Report: Report{NodeID: lb3, Level: level, Clock: time.Now()}})
+				time.Sleep(reportInterval)
+			}
+		}
+		track := state.Command{Track: &state.TrackCommand{Service: "haproxy.service", Tracked: true}}
+
+		reportsFor(old)
+		if r := refusedWith(t, leader.Apply(t.Context(), track), state.CodeOlderMember); !strings.Contains(r.Message, "lb3 runs an older raftvip") {
+			t.Errorf("message %q", r.Message)
+		}
+		join := JoinRequest{NodeID: store.NewNodeID("lb4"), Name: "lb4", Address: "127.0.0.1:1", Clock: time.Now(), Level: state.BaseLevel - 1}
+		err := follower.client.Call(t.Context(), leader.Advertise(), pathJoin, join, nil)
+		refusedWith(t, err, state.CodeOlderMember)
+		if err := leader.Apply(t.Context(), state.Command{Drain: &state.DrainCommand{NodeID: lb3, Drained: true}}); err != nil {
+			t.Fatal(err)
+		}
+		if got := leader.State().FeatureLevel(); got != old {
+			t.Fatalf("level %d beside a member of level %d", got, old)
+		}
+
+		reportsFor(state.BaseLevel)
+		if err := leader.Apply(t.Context(), track); err != nil || leader.State().FeatureLevel() != state.BaseLevel {
+			t.Errorf("level %d after its upgrade: %v", leader.State().FeatureLevel(), err)
 		}
 	})
 }
