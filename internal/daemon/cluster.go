@@ -13,6 +13,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/conflict"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/daemon/member"
 	"github.com/raftvip/raftvip/internal/daemon/tiebreak"
@@ -21,7 +22,6 @@ import (
 	"github.com/raftvip/raftvip/internal/node/settings"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/placement"
-	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/sys/qos"
 	"github.com/raftvip/raftvip/internal/transport/pki"
@@ -118,7 +118,7 @@ func (d *Daemon) openRunners(listen string) {
 		d.openPlain()
 		d.runners.ClusterChanged.Subscribe(d.plain)
 		parts.Depart = d.connections.Depart
-		d.conflicts = server.NewConflictDetector(server.ConflictConfig{
+		d.conflicts = conflict.NewDetector(conflict.Config{
 			Reached: func() []string { return []string{d.node.Advertise(), listen} }, IsVirtual: d.isVirtual,
 			Log: d.log, Host: d.env.Inspector, Keeper: d.kernel.Keeper, Links: d.kernel.Links, Member: d.runners.MemberOf, Took: d.runners.Took,
 			Hybrid: func(a netip.Addr) bool { return vrrp.IsHybrid(d.node.State(), a) },

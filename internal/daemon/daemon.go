@@ -17,6 +17,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/conflict"
 	"github.com/raftvip/raftvip/internal/connections"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/daemon/inplace"
@@ -53,11 +54,11 @@ type Daemon struct {
 	member     *member.Member // nil without a cluster
 	node       *cluster.Node  // member.Node, or nil
 	checks     *check.Checks
-	resolver   *placement.Resolver      // nil on a witness
-	runners    *grouprunner.Set         // nil without a cluster
-	plain      *vrrp.Plain              // nil on a witness
-	conflicts  *server.ConflictDetector // nil on a witness
-	tiebreak   *tiebreak.Service        // nil without a cluster
+	resolver   *placement.Resolver // nil on a witness
+	runners    *grouprunner.Set    // nil without a cluster
+	plain      *vrrp.Plain         // nil on a witness
+	conflicts  *conflict.Detector  // nil on a witness
+	tiebreak   *tiebreak.Service   // nil without a cluster
 	observers  *reporting.Observers
 	timings    reporting.Timings
 	server     *server.Server

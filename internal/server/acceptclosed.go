@@ -7,7 +7,9 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // acceptClosed makes all members forget that a port has ever answered. Nothing is stored, because a daemon that
@@ -21,13 +23,13 @@ func (srv *Server) acceptClosed(ctx context.Context, in api.AcceptClosedRequest)
 	}
 	owners := slices.DeleteFunc(srv.Node.LastKnownState().SortedNodes(), func(n state.NodeRecord) bool { return n.Witness })
 	api.Progress(ctx, "telling the nodes about port %d", in.Port)
-	errs := inParallel(owners, func(n state.NodeRecord) error {
+	errs := wait.InParallel(owners, func(n state.NodeRecord) error {
 		member := doctor.Member{ID: n.ID, Name: n.Name, Address: n.Address}
 		return askMember(ctx, srv, &member, unitWithin, api.PathAcceptClosed, in, new(struct{}), srv.forgetPort)
 	})
 	for i, err := range errs {
 		if err != nil {
-			done.Warnings = append(done.Warnings, fmt.Sprintf("%s may report the port until its daemon restarts: %s", owners[i].Name, oneLine(err)))
+			done.Warnings = append(done.Warnings, fmt.Sprintf("%s may report the port until its daemon restarts: %s", owners[i].Name, display.OneLine(err)))
 		}
 	}
 	done.Message = fmt.Sprintf("port %d is no alarm where it is closed now; the nodes watch it again once it answers", in.Port)

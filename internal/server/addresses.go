@@ -17,8 +17,10 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/conflict"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/vipaddr"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -213,7 +215,7 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 
 // probe returns the interface of an address. It rejects an address that has no interface, or that
 // another machine answers for (RFC 5227) on a link with neighbours.
-func probe(ctx context.Context, host Host, links []vip.Link, a state.Address, force bool) (string, error) {
+func probe(ctx context.Context, host conflict.Prober, links []vip.Link, a state.Address, force bool) (string, error) {
 	link, err := vip.Resolve(a.Prefix, a.Dev, "", links)
 	if err != nil {
 		hint := "give the interface: " + a.Prefix.String() + "@INTERFACE (in a file: dev INTERFACE); in a cloud, use --cloud PROVIDER"
@@ -235,14 +237,14 @@ func probe(ctx context.Context, host Host, links []vip.Link, a state.Address, fo
 	if alone {
 		return link, nil // a loopback or tunnel has no neighbours to ask
 	}
-	mac, found, err := host.ProbeConflict(ctx, link, a.Prefix.Addr())
+	mac, used, err := conflict.InUse(ctx, host, links, link, a.Prefix.Addr())
 	switch {
 	case errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:
 		return "", fmt.Errorf("cannot check whether %s is in use on the network: %w", a.Prefix.Addr(), err)
 	case err != nil:
 		return "", state.Refuse(state.CodeBadRequest, "repeat with --force to add it without this check",
 			"cannot check whether %s is in use on the network: %s", a.Prefix.Addr(), err)
-	case found && !networkHasAnswered(ctx, host, links, link, a.Prefix.Addr(), mac):
+	case used:
 		return "", state.Refuse(state.CodeAddressInUse, inUseHint,
 			"address %s is already on another machine: %s answers for it on %s", a.Prefix.Addr(), mac, link)
 	}
@@ -319,7 +321,7 @@ func (srv *Server) vips(ctx context.Context) []api.VIP {
 	s := srv.Node.LastKnownState()
 	owners := make(map[string]string) // by group
 	shown := srv.shownGroups()
-	for i, seen := range inParallel(shown, func(t GroupView) ownershipView {
+	for i, seen := range wait.InParallel(shown, func(t GroupView) ownershipView {
 		if countAddresses(t.State().Instances) == 0 {
 			return ownershipView{}
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/conflict"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/vip"
@@ -107,7 +108,7 @@ func (srv *Server) networkHidesOwner(ctx context.Context, link string, ip netip.
 	if mac == nil {
 		return filtersARP(srv.tiebreak())
 	}
-	return networkHasAnswered(ctx, srv.Host, srv.Links.Current(), link, ip, mac)
+	return conflict.NetworkHasAnswered(ctx, srv.Host, srv.Links.Current(), link, ip, mac)
 }
 
 // resolvesNeighbours reports whether ARP and NDP work on a link, unlike on a tunnel or the loopback.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -20,6 +19,7 @@ import (
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/doctor/dialerr"
 	"github.com/raftvip/raftvip/internal/network/clientpath"
+	"github.com/raftvip/raftvip/internal/sys/hostport"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip/guard"
 )
@@ -72,7 +72,7 @@ func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 	}
 	srv.eachMember(members, func(m *doctor.Member) {
 		if err := srv.askFacts(ctx, m); err != nil {
-			m.Error, m.Cause = oneLine(err), causeOf(ctx, srv.Host, err, m.Address)
+			m.Error, m.Cause = display.OneLine(err), causeOf(ctx, srv.Host, err, m.Address)
 		}
 	})
 	srv.eachMember(members, func(m *doctor.Member) {
@@ -88,7 +88,7 @@ func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 			err = doctor.ValidateDials(m.Dials, to)
 		}
 		if err != nil {
-			m.Dials, m.DialError = nil, oneLine(err)
+			m.Dials, m.DialError = nil, display.OneLine(err)
 		}
 	})
 	srv.probeInTurn(ctx, members, began.Add(doctorTurn))
@@ -100,9 +100,6 @@ func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 	r.API = api.Version
 	return r, nil
 }
-
-// oneLine makes an error safe to display, because it may hold text from another machine.
-func oneLine(err error) string { return display.Clean(err.Error()) }
 
 // eachMember calls f in parallel for all members that have answered so far.
 func (srv *Server) eachMember(members []doctor.Member, f func(*doctor.Member)) {
@@ -171,7 +168,7 @@ func (srv *Server) askFacts(ctx context.Context, m *doctor.Member) error {
 	}
 	here := func(ctx context.Context, _ struct{}) (doctor.Facts, error) { return srv.doctorFacts(ctx) }
 	if err := askMember(ctx, srv, m, doctorFacts, api.PathDoctorFacts, struct{}{}, &m.Facts, here); err != nil {
-		m.Facts, m.FactsError = doctor.Facts{}, oneLine(err) // it has just answered
+		m.Facts, m.FactsError = doctor.Facts{}, display.OneLine(err) // it has just answered
 		return nil
 	}
 	if err := m.Facts.Validate(); err != nil {
@@ -221,9 +218,9 @@ func (srv *Server) doctorSubject(ctx context.Context) doctor.Subject {
 		Name: self.Name, Address: srv.Node.Advertise(), Witness: self.Witness,
 		DataDir: srv.Data.Path(), Heartbeat: s.Heartbeat.Current, Guard: srv.doctorGuard(), VRRP: speaksVRRP(srv.File.Config()),
 	}
-	out.Local, _ = resolve(ctx, srv.Node.Advertise())
+	out.Local, _ = hostport.Resolve(ctx, srv.Node.Advertise())
 	for _, n := range s.SortedNodes() {
-		if a, err := resolve(ctx, n.Address); err == nil && n.ID != self.NodeID {
+		if a, err := hostport.Resolve(ctx, n.Address); err == nil && n.ID != self.NodeID {
 			out.Peers = append(out.Peers, a)
 		}
 	}
@@ -255,38 +252,13 @@ func (srv *Server) doctorGuard() *doctor.Guard {
 	return out
 }
 
-// resolveWithin bounds how long the name of a member is looked up.
-const resolveWithin = time.Second
-
-// resolve returns where HOST:PORT of a member is.
-func resolve(ctx context.Context, address string) (netip.AddrPort, error) {
-	if a, err := netip.ParseAddrPort(address); err == nil {
-		return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()), nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, resolveWithin)
-	defer cancel()
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return netip.AddrPort{}, err
-	}
-	number, err := net.DefaultResolver.LookupPort(ctx, "tcp", port)
-	if err != nil {
-		return netip.AddrPort{}, err
-	}
-	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-	if err != nil {
-		return netip.AddrPort{}, err
-	}
-	return netip.AddrPortFrom(found[0].Unmap(), uint16(number)), nil
-}
-
 // doctorDial connects to members in parallel, each over a new connection.
 func (srv *Server) doctorDial(ctx context.Context, in api.DoctorDial) ([]doctor.Dial, error) {
 	targets, err := srv.membersOf(in.To)
 	if err != nil {
 		return nil, err
 	}
-	return inParallel(targets, func(n state.NodeRecord) doctor.Dial { return srv.dialMember(ctx, n) }), nil
+	return wait.InParallel(targets, func(n state.NodeRecord) doctor.Dial { return srv.dialMember(ctx, n) }), nil
 }
 
 // membersOf returns the members with these IDs. Requests name nodes instead of addresses, so that
@@ -350,7 +322,7 @@ func dialError(err error, address string, within time.Duration) string {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Sprintf("no answer within %s", within)
 	}
-	text := oneLine(err)
+	text := display.OneLine(err)
 	for _, before := range []string{"call ", "reach ", "dial tcp "} {
 		text = strings.TrimPrefix(text, before+address+": ")
 	}
@@ -373,7 +345,7 @@ func (srv *Server) doctorProbe(ctx context.Context, in api.DoctorProbe) (doctor.
 			plan.Self = i
 			continue
 		}
-		if a, err := resolve(ctx, n.Address); err == nil {
+		if a, err := hostport.Resolve(ctx, n.Address); err == nil {
 			plan.Peers[i] = a
 		}
 	}

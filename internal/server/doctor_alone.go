@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
+	"github.com/raftvip/raftvip/internal/sys/hostport"
 	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
@@ -50,7 +51,7 @@ func DoctorAlone(ctx context.Context, c *config.Config, advertise func(id store.
 		a.file.Path = display.Clean(c.Files[0])
 	}
 	if unreadable != nil {
-		a.file.Error, a.file.Errors = oneLine(unreadable), 1
+		a.file.Error, a.file.Errors = display.OneLine(unreadable), 1
 	}
 	return a.examine(ctx, daemon)
 }
@@ -108,7 +109,7 @@ type alone struct {
 
 func (a alone) examine(ctx context.Context, daemon doctor.Finding) (doctor.Report, error) {
 	a.subject.Name, a.subject.Witness, a.subject.Address = a.id.Name, a.id.Witness, a.advertise
-	a.subject.Local, _ = resolve(ctx, a.advertise)
+	a.subject.Local, _ = hostport.Resolve(ctx, a.advertise)
 	var peers []doctor.Member
 	for _, address := range a.peers {
 		known := func(m doctor.Member) bool { return m.Address == address }
@@ -116,7 +117,7 @@ func (a alone) examine(ctx context.Context, daemon doctor.Finding) (doctor.Repor
 			continue
 		}
 		peers = append(peers, doctor.Member{ID: address, Name: address, Address: address})
-		if at, err := resolve(ctx, address); err == nil {
+		if at, err := hostport.Resolve(ctx, address); err == nil {
 			a.subject.Peers = append(a.subject.Peers, at)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -59,7 +60,7 @@ func (srv *Server) probeMembers(ctx context.Context, members []doctor.Member, on
 			err = m.Probed.Validate(len(members))
 		}
 		if err != nil {
-			m.Probed, m.ProbeError = doctor.Probed{}, oneLine(err)
+			m.Probed, m.ProbeError = doctor.Probed{}, display.OneLine(err)
 		}
 		if r, ok := errors.AsType[*state.Refusal](err); ok && r.Code == state.CodeNotReady {
 			onBusy()

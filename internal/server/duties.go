@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/health"
 )
 
@@ -56,7 +57,7 @@ func (srv *Server) findOnlyInFile(found *verdict.List, s *state.State) {
 		h := all[n.ID]
 		owns := slices.ContainsFunc(h.All(), func(g health.GroupReport) bool { return g.Owning })
 		if owns && len(h.OnlyInFile) > 0 {
-			found.Add(verdict.OnlyInFile, n.Name, "no node serves %s: the file of the owner %s has it, but the cluster does not", someOf(h.OnlyInFile), n.Name)
+			found.Add(verdict.OnlyInFile, n.Name, "no node serves %s: the file of the owner %s has it, but the cluster does not", display.SomeOf(h.OnlyInFile), n.Name)
 		}
 	}
 }

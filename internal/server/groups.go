@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster"
@@ -213,18 +212,6 @@ func (srv *Server) await(ctx context.Context, limit time.Duration, done func() b
 		}
 	}
 	return true
-}
-
-// inParallel calls f for all items in parallel, because each call may query another node. It
-// returns when all calls have returned.
-func inParallel[In, Out any](items []In, f func(In) Out) []Out {
-	out := make([]Out, len(items))
-	var all sync.WaitGroup
-	for i, t := range items {
-		all.Go(func() { out[i] = f(t) })
-	}
-	all.Wait()
-	return out
 }
 
 // problemsFirst sorts the groups with the worst problems first. The sort is stable.

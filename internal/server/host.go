@@ -2,12 +2,11 @@ package server
 
 import (
 	"context"
-	"log/slog"
-	"net"
 	"net/netip"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/internal/conflict"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/keepalived"
 	"github.com/raftvip/raftvip/internal/network/clientpath"
@@ -21,13 +20,11 @@ import (
 // Linux calls for it.
 type Host interface {
 	clientpath.Host
-	ProbeConflict(ctx context.Context, link string, ip netip.Addr) (net.HardwareAddr, bool, error)
-	AskMachine(ctx context.Context, link vip.Link, mac net.HardwareAddr, source, addr netip.Addr) (answers bool, err error)
+	conflict.Host
 	Observe(ctx context.Context, link string, ip netip.Addr, every time.Duration) (vip.Observation, error)
 	Reach(ctx context.Context, ip netip.Addr, every time.Duration) (vip.Observation, error)
 	Connect(ctx context.Context, address string) error
 	Hello(ctx context.Context, address string, secret pki.Secret, external *pki.External, nodeID string) (cluster.Hello, error)
-	NewConflictListener(log *slog.Logger, sink func(vip.Conflict)) ConflictListener
 	Gather(context.Context, doctor.Subject) (doctor.Facts, error)
 	Probe(context.Context, doctor.Subject, doctor.Plan) (doctor.Probed, error)
 	LocalRoute(netip.Addr) (route string, found bool)
@@ -36,20 +33,11 @@ type Host interface {
 	UnitsOfProcesses(name string) map[int]string
 }
 
-// A ConflictListener is a *vip.ConflictListener.
-type ConflictListener interface {
-	Listen([]netip.Addr)
-	Run(context.Context) error
-}
-
 // Linux is the real Host.
 type Linux struct {
+	conflict.Linux
 	// Child gathers the facts of a process with a raised priority. Without it, this process does.
 	Child *doctor.Child
-}
-
-func (Linux) ProbeConflict(ctx context.Context, link string, ip netip.Addr) (net.HardwareAddr, bool, error) {
-	return vip.ProbeConflict(ctx, link, ip)
 }
 
 func (Linux) Observe(ctx context.Context, link string, ip netip.Addr, every time.Duration) (vip.Observation, error) {
@@ -58,10 +46,6 @@ func (Linux) Observe(ctx context.Context, link string, ip netip.Addr, every time
 
 func (Linux) Reach(ctx context.Context, ip netip.Addr, every time.Duration) (vip.Observation, error) {
 	return vip.Ping(ctx, ip, every)
-}
-
-func (Linux) NewConflictListener(log *slog.Logger, sink func(vip.Conflict)) ConflictListener {
-	return vip.NewConflictListener(log, sink)
 }
 
 func (Linux) Hello(ctx context.Context, address string, secret pki.Secret, external *pki.External, nodeID string) (cluster.Hello, error) {

@@ -13,6 +13,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/node/datafiles"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/policy"
@@ -438,7 +439,7 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 	}
 	srv.Log.Info("left the cluster")
 	if err := datafiles.MarkLeft(srv.Data.Path(), self.NodeID); err != nil {
-		done.Message += "\nits data directory does not record that: " + oneLine(err)
+		done.Message += "\nits data directory does not record that: " + display.OneLine(err)
 	}
 	done.Message += srv.keepAfterLeave(arriving)
 	time.AfterFunc(50*time.Millisecond, srv.Daemon.Leave)

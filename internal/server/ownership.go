@@ -85,7 +85,7 @@ func localView(in localKnowledge) ownershipView {
 	case in.owned && in.heard < in.lease:
 		return ownershipView{owner: in.leader, known: true}
 	case in.asked != nil && !errors.Is(in.asked, errNotAsked):
-		return ownershipView{why: fmt.Sprintf("the nodes have chosen %s, which has not confirmed that it owns the addresses: %s", in.leader, oneLine(in.asked))}
+		return ownershipView{why: fmt.Sprintf("the nodes have chosen %s, which has not confirmed that it owns the addresses: %s", in.leader, display.OneLine(in.asked))}
 	}
 	return ownershipView{why: "the nodes have chosen " + in.leader + ", which has not reported that it owns the addresses"}
 }

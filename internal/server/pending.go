@@ -14,6 +14,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/placement"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -21,6 +22,9 @@ const (
 	pathFiled   = "/v1/filed"
 	filedWithin = 3 * time.Second
 )
+
+// Operators try a change on the standby first. A typing error there must not remove an address that
+// the owner serves, so the removal waits until the owner's file agrees.
 
 // Pending explains the removals in an operator's reload that must wait for the owner's file. The owner
 // of a group needs no consent.
@@ -95,7 +99,7 @@ func (srv *Server) heldBack(ctx context.Context, s *state.State, removals []plac
 	ctx, cancel := context.WithTimeout(ctx, filedWithin)
 	defer cancel()
 	others := slices.DeleteFunc(s.SortedNodes(), func(n state.NodeRecord) bool { return n.Witness || n.ID == srv.Node.Self().NodeID })
-	for _, o := range inParallel(others, func(n state.NodeRecord) objection { return srv.askAbout(ctx, s, n, removals, needs) }) {
+	for _, o := range wait.InParallel(others, func(n state.NodeRecord) objection { return srv.askAbout(ctx, s, n, removals, needs) }) {
 		if len(o.held) > 0 && (why == nil || srv.isOwners(o)) {
 			why = srv.explain(o)
 		}
@@ -128,7 +132,7 @@ func (srv *Server) explain(o objection) *api.PendingRemoval {
 		Fix:  fmt.Sprintf("make the same change on %s, or take it back in %s on %s; then run there: raftvip reload", other, srv.File.Filed().FileOf(o.held), self),
 	}
 	if o.err != nil {
-		p.What = fmt.Sprintf("the cluster keeps %s, until the file of %s can be compared (%s)", kept, other, oneLine(o.err))
+		p.What = fmt.Sprintf("the cluster keeps %s, until the file of %s can be compared (%s)", kept, other, display.OneLine(o.err))
 		p.Fix = fmt.Sprintf("start %s, or take the change back on %s and run raftvip reload there; "+
 			"only if no client needs what it removes, run on %[2]s: raftvip reload --force", other, self)
 	}
@@ -158,9 +162,9 @@ func describeRemovals(all []placement.Removal) string {
 	}
 	switch {
 	case len(gone) > 0:
-		return someOf(gone)
+		return display.SomeOf(gone)
 	case all[0].Whole:
 		return "instance " + all[0].From.Name
 	}
-	return someOf(all[0].Moved) + " in instance " + all[0].From.Name
+	return display.SomeOf(all[0].Moved) + " in instance " + all[0].From.Name
 }

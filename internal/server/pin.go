@@ -9,6 +9,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
@@ -42,7 +43,7 @@ func (srv *Server) pin(ctx context.Context, in pinRequest) (pinned bool, _ error
 func (srv *Server) unpinAll(ctx context.Context) (warnings []string) {
 	for _, t := range srv.Daemon.Groups() {
 		if _, err := inGroup(ctx, srv, t, pathPin, pinRequest{Group: t.named(), Unpin: true}, srv.pin); err != nil {
-			warnings = append(warnings, fmt.Sprintf("an earlier transfer may keep group %s where it is: %s", t.Name, oneLine(err)))
+			warnings = append(warnings, fmt.Sprintf("an earlier transfer may keep group %s where it is: %s", t.Name, display.OneLine(err)))
 		}
 	}
 	return warnings

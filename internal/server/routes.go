@@ -220,7 +220,7 @@ func unanswered(err error, address string) error {
 	case err == nil, errors.As(err, &refused), errors.Is(err, errLeaderGone):
 		return err
 	case errors.As(err, &dial) && dial.Op == "dial":
-		return state.Refuse(state.CodeNoLeader, dialerr.CauseOf(err).Advice(address), "the leader cannot be reached: %s", oneLine(err))
+		return state.Refuse(state.CodeNoLeader, dialerr.CauseOf(err).Advice(address), "the leader cannot be reached: %s", display.OneLine(err))
 	}
 	return api.WithHint(fmt.Errorf("no response from the leader; the change may have been applied: %w", err), `see "raftvip status", and try again`)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/conflict"
 	"github.com/raftvip/raftvip/internal/connections"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/health"
@@ -109,7 +110,7 @@ type Config struct {
 	Outages   *outage.Log
 	Resolver  *placement.Resolver
 	Links     *placement.Links
-	Conflicts *ConflictDetector
+	Conflicts *conflict.Detector
 	Checks    interface{ Report() check.Report }
 	// Observers is nil on a shared witness.
 	Observers Observers

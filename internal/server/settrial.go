@@ -16,6 +16,7 @@ import (
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/settings"
 	"github.com/raftvip/raftvip/internal/service"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -52,10 +53,10 @@ type trial struct {
 func (srv *Server) tryEverywhere(ctx context.Context, c state.SetCommand) []trial {
 	owners := slices.DeleteFunc(srv.Node.State().SortedNodes(), func(n state.NodeRecord) bool { return n.Witness })
 	api.Progress(ctx, "trying the settings on each node")
-	return inParallel(owners, func(n state.NodeRecord) (t trial) {
+	return wait.InParallel(owners, func(n state.NodeRecord) (t trial) {
 		member := doctor.Member{ID: n.ID, Name: n.Name, Address: n.Address}
 		if err := askMember(ctx, srv, &member, trialWithin, pathTrial, c, &t, srv.tryHere); err != nil {
-			t = trial{unasked: oneLine(err)}
+			t = trial{unasked: display.OneLine(err)}
 		}
 		t.node = n
 		return t

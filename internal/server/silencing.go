@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -87,7 +86,7 @@ func refuseEmpty(have, want []state.Instance, what string, force bool) error {
 		which = "all virtual addresses"
 	}
 	return state.Refuse(state.CodeSilences, "add another address first, or repeat with --force",
-		"%s would remove %s: %s", what, which, someOf((&state.State{Instances: have}).VirtualAddresses()))
+		"%s would remove %s: %s", what, which, display.SomeOf((&state.State{Instances: have}).VirtualAddresses()))
 }
 
 func countAddresses(instances []state.Instance) int {
@@ -96,17 +95,6 @@ func countAddresses(instances []state.Instance) int {
 		n += len(in.Addresses)
 	}
 	return n
-}
-
-// maxAddresses is how many addresses a sentence names.
-const maxAddresses = 5
-
-// someOf names the first maxAddresses of the addresses.
-func someOf(all []netip.Addr) string {
-	if len(all) > maxAddresses {
-		return display.Join(all[:maxAddresses], ", ") + ", ..."
-	}
-	return display.Join(all, ", ")
 }
 
 // ineligibleWith returns, by instance, why this node could not own it with the given file: an

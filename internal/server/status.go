@@ -16,6 +16,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/conflict"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/health"
 	"github.com/raftvip/raftvip/internal/owner"
@@ -24,6 +25,7 @@ import (
 	"github.com/raftvip/raftvip/internal/server/outage"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/vrrp"
+	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip/guard"
 )
 
@@ -49,7 +51,7 @@ func (srv *Server) status(viewOf func(GroupView) ownershipView, ask func() map[s
 	var answers map[string]bool
 	var asked sync.WaitGroup
 	asked.Go(func() { answers = ask() })
-	views := inParallel(shown, viewOf)
+	views := wait.InParallel(shown, viewOf)
 	base := srv.defaultGroup()
 	s := srv.Node.LastKnownState()
 	standing := base.Group.Status()
@@ -180,7 +182,7 @@ func (srv *Server) groupStatus(t GroupView, seen ownershipView, reports map[stri
 	kernel := now.Addresses
 	byIP := owner.ByIP(kernel.Addresses)
 	g.NotRemoved = kernel.NotRemoved
-	_, g.ForeignClaims = srv.Conflicts.now()
+	_, g.ForeignClaims = srv.Conflicts.Recent()
 	for _, in := range s.Instances {
 		for _, a := range in.Addresses {
 			out := api.Address{Prefix: a.Prefix, Instance: in.Name, Excluded: a.Excluded, State: "absent"}
@@ -316,12 +318,12 @@ func (srv *Server) nodeStatus(s *state.State, standing group.Status, groups []ap
 				v.Checks = append(v.Checks, in.Check.Instances...)
 			}
 		}
-		v.Claims = apiConflicts(h.Conflicts)
-		v.AddressClaims = apiDuplicateIPs(n.Name, n.Name+" itself", h.DuplicateIPs)
+		v.Claims = conflict.Claims(h.Conflicts)
+		v.AddressClaims = conflict.DuplicateIPClaims(n.Name, n.Name+" itself", h.DuplicateIPs)
 		if n.ID == self {
-			heard, _ := srv.Conflicts.now()
-			v.Claims = apiConflicts(heard)
-			v.AddressClaims = apiDuplicateIPs(n.Name, "this one", srv.Conflicts.duplicateIPs())
+			heard, _ := srv.Conflicts.Recent()
+			v.Claims = conflict.Claims(heard)
+			v.AddressClaims = conflict.DuplicateIPClaims(n.Name, "this one", srv.Conflicts.DuplicateIPs())
 			v.Announcers = srv.Announcers.Status()
 		}
 		nameNewMembers(v.Claims, s, reports)
@@ -418,6 +420,3 @@ func (srv *Server) checkOf(instance string) *check.InstanceReport {
 	}
 	return nil
 }
-
-// Operators try a change on the standby first. A typing error there must not remove an address that
-// the owner serves, so the removal waits until the owner's file agrees.

@@ -318,7 +318,7 @@ func TestInternalPackagesHaveOnlyListedImporters(t *testing.T) {
 		"internal/health": {[]string{"internal/server", "internal/server/outage", "internal/daemon/grouprunner", "internal/daemon", "internal/witness", "internal/network/knock"},
 			"health reports must reach the owner only through the policy"},
 		"internal/dataplane/loopback": {[]string{"internal/daemon/grouprunner", "internal/cli"}, "its addresses answer without a lease"},
-		"internal/placement":          {[]string{"internal/dataplane", "internal/dataplane/loopback", "internal/node/configfile", "internal/vrrp", "internal/daemon/grouprunner", "internal/daemon/member", "internal/daemon/reporting", "internal/server", "internal/daemon", "internal/daemon/twocards", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
+		"internal/placement":          {[]string{"internal/dataplane", "internal/dataplane/loopback", "internal/node/configfile", "internal/vrrp", "internal/conflict", "internal/daemon/grouprunner", "internal/daemon/member", "internal/daemon/reporting", "internal/server", "internal/daemon", "internal/daemon/twocards", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
 		"internal/vrrp":               {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon"}, "the owner reaches VRRP only through an interface"},
 		"internal/dataplane":          {[]string{"internal/daemon/grouprunner", "internal/daemon", "internal/cli"}, "the data plane can add addresses to the kernel"},
 		"internal/hook":               {[]string{"internal/daemon/reporting", "internal/monitor/dump"}, "only reporting passes the node's state to hooks"},

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster"
+	"github.com/raftvip/raftvip/internal/conflict"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/keepalived"
 	"github.com/raftvip/raftvip/internal/machine"
-	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/transport/pki"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
@@ -169,7 +169,7 @@ func (inspector) UnitsOfProcesses(string) map[int]string { return nil }
 
 func (i inspector) HasDefaultRoute(bool) (bool, error) { return !i.NoDefaultRoute.Load(), nil }
 
-func (i inspector) NewConflictListener(_ *slog.Logger, sink func(vip.Conflict)) server.ConflictListener {
+func (i inspector) NewConflictListener(_ *slog.Logger, sink func(vip.Conflict)) conflict.Listener {
 	return conflictListener{i.kernel, sink}
 }
 

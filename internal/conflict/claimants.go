@@ -1,4 +1,4 @@
-package server
+package conflict
 
 import (
 	"context"
@@ -7,9 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/health"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
@@ -29,39 +26,8 @@ const (
 	answerWithin = preemptionClaims + time.Second
 )
 
-// nextProbe returns the claimant whose probe is due first, and when. It returns nil if no machine needs one.
-func (b *conflictRecord) nextProbe() (next *conflict, due time.Duration) {
-	for _, s := range b.seen {
-		at := max(s.last, s.probedAt) + probeEvery
-		if mayAnswer := s.member == "" && s.unanswered < maxUnanswered; mayAnswer && (next == nil || at < due) {
-			next, due = s, at
-		}
-	}
-	return next, due
-}
-
-func (s *conflict) noteProbe(now time.Duration) {
-	s.probedAt, s.answerDue = now, true
-	s.unanswered++
-}
-
-func (s *conflict) prolong(now time.Duration, at time.Time) {
-	s.last, s.lastAt, s.unanswered = now, at, 0
-}
-
-// noteAnswer reports whether a claim is the answer to a probe. It then only prolongs the conflict: a defence would draw the clients back and forth.
-func (b *conflictRecord) noteAnswer(now time.Duration, at time.Time, by claimant) bool {
-	s := b.seen[by]
-	if s == nil || !s.answerDue || now-s.probedAt > answerWithin {
-		return false
-	}
-	s.answerDue = false
-	s.prolong(now, at)
-	return true
-}
-
 // probeClaimants runs until ctx ends. It sets no timer while there is no claimant.
-func (c *ConflictDetector) probeClaimants(ctx context.Context) {
+func (c *Detector) probeClaimants(ctx context.Context) {
 	for {
 		select {
 		case <-c.claimed:
@@ -77,7 +43,7 @@ func (c *ConflictDetector) probeClaimants(ctx context.Context) {
 }
 
 // probeNext sends at most one probe. It reports whether any claimant is left.
-func (c *ConflictDetector) probeNext(ctx context.Context) bool {
+func (c *Detector) probeNext(ctx context.Context) bool {
 	now := boottime.Now()
 	c.mu.Lock()
 	s, due := c.virtualIPs.nextProbe()
@@ -98,7 +64,7 @@ func (c *ConflictDetector) probeNext(ctx context.Context) bool {
 }
 
 // stillAnswers also probes on a standby, because the next owner has not heard the claim.
-func (c *ConflictDetector) stillAnswers(ctx context.Context, by claimant, linkName string) bool {
+func (c *Detector) stillAnswers(ctx context.Context, by claimant, linkName string) bool {
 	link, found := linkNamed(c.links(false), linkName)
 	mac, err := net.ParseMAC(by.mac)
 	if !found || err != nil {
@@ -124,7 +90,7 @@ func linkNamed(links []vip.Link, name string) (_ vip.Link, found bool) {
 }
 
 // probeSource returns the sender of a probe for addr. IPv6 needs one, or the answer would go to all clients. An ARP probe has none.
-func (c *ConflictDetector) probeSource(link vip.Link, addr netip.Addr) netip.Addr {
+func (c *Detector) probeSource(link vip.Link, addr netip.Addr) netip.Addr {
 	for _, a := range link.Addresses {
 		own := a.Prefix.Addr()
 		isLinkLocal := own.Is6() && own.IsLinkLocalUnicast()
@@ -133,15 +99,4 @@ func (c *ConflictDetector) probeSource(link vip.Link, addr netip.Addr) netip.Add
 		}
 	}
 	return netip.Addr{}
-}
-
-// nameNewMembers marks the claims of machines that have joined since, as a keepalived's machine does in a migration.
-func nameNewMembers(claims []api.Claim, s *state.State, reports map[string]health.Seen) {
-	for i, c := range claims {
-		for id, n := range s.Nodes {
-			if c.Member == "" && slices.Contains(reports[id].MACs, c.MAC) {
-				claims[i].JoinedAs = n.Name
-			}
-		}
-	}
 }

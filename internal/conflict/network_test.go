@@ -1,4 +1,4 @@
-package server
+package conflict
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/sys/neighbor"
 	"github.com/raftvip/raftvip/internal/testutil"
@@ -36,7 +35,6 @@ func (r responder) answers(ip netip.Addr) bool {
 
 // A respondingLAN is a Host whose machines answer in their order. The last byte of a MAC address is the machine's index.
 type respondingLAN struct {
-	Host
 	t        *testing.T
 	machines []responder
 	deaf     atomic.Bool
@@ -64,7 +62,7 @@ func (l *respondingLAN) AskMachine(ctx context.Context, _ vip.Link, mac net.Hard
 	return true, wait.Sleep(ctx, time.Millisecond)
 }
 
-func (*respondingLAN) NewConflictListener(*slog.Logger, func(vip.Conflict)) ConflictListener {
+func (*respondingLAN) NewConflictListener(*slog.Logger, func(vip.Conflict)) Listener {
 	return nil
 }
 
@@ -74,8 +72,8 @@ func (idleKeeper) Serves(int, netip.Addr) bool { return true }
 func (idleKeeper) Defend(int, netip.Addr)      {}
 
 // claimAll runs a detector, and lets each machine claim both addresses on a link.
-func (l *respondingLAN) claimAll(link vip.Link) *ConflictDetector {
-	c := NewConflictDetector(ConflictConfig{
+func (l *respondingLAN) claimAll(link vip.Link) *Detector {
+	c := NewDetector(Config{
 		Log: slog.New(slog.DiscardHandler), Keeper: idleKeeper{}, Host: l,
 		Member:    func(string) string { return "" },
 		Took:      func() time.Duration { return boottime.Now() - time.Minute },
@@ -95,8 +93,8 @@ func (l *respondingLAN) claimAll(link vip.Link) *ConflictDetector {
 }
 
 // accused returns the indexes of the machines with a conflict.
-func accused(t *testing.T, c *ConflictDetector) (indexes []int) {
-	conflicts, _ := c.now()
+func accused(t *testing.T, c *Detector) (indexes []int) {
+	conflicts, _ := c.Recent()
 	for _, conflict := range conflicts {
 		mac, err := net.ParseMAC(conflict.MAC)
 		if err != nil {
@@ -178,9 +176,9 @@ func TestAddressBehindTwoRoutersIsFree(t *testing.T) {
 	for second, free := range map[responder]bool{{allProbes: true}: true, {duplicate: true}: false} {
 		testutil.Synctest(t, func(t *testing.T) {
 			lan := fasterSecond{&respondingLAN{t: t, machines: []responder{{allProbes: true}, second}}}
-			_, err := probe(t.Context(), lan, askingLinks, state.Address{Prefix: netip.PrefixFrom(claimedVIPs[1], 24), Dev: "eth0"}, false)
-			if (err == nil) != free {
-				t.Errorf("probe beside a router and %+v: %v; want a free address: %v", second, err, free)
+			_, used, err := InUse(t.Context(), lan, askingLinks, "eth0", claimedVIPs[1])
+			if err != nil || used == free {
+				t.Errorf("InUse beside a router and %+v: %v, %v; want a free address: %v", second, used, err, free)
 			}
 		})
 	}

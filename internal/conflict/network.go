@@ -1,4 +1,4 @@
-package server
+package conflict
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/sys/boottime"
-	"github.com/raftvip/raftvip/internal/wait/backoff"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -21,26 +20,8 @@ import (
 // A test is repeated because a frame can be lost.
 const maxRetestAfter = 5 * time.Minute
 
-// takeSuspect returns a claimant whose machine needs a test now, and records that test.
-func (b *conflictRecord) takeSuspect(now time.Duration) (_ conflict, found bool) {
-	for _, s := range b.seen {
-		isDue := s.retestAfter == 0 || s.last >= s.testedAt+s.retestAfter
-		if s.member != "" || !isDue {
-			continue
-		}
-		pause := backoff.Next(s.retestAfter, probeEvery, maxRetestAfter)
-		for _, same := range b.seen {
-			if same.mac == s.mac {
-				same.testedAt, same.retestAfter = now, pause
-			}
-		}
-		return *s, true
-	}
-	return conflict{}, false
-}
-
 // excuseNetwork tests the claimants until ctx ends. One test at a time bounds the frames.
-func (c *ConflictDetector) excuseNetwork(ctx context.Context) {
+func (c *Detector) excuseNetwork(ctx context.Context) {
 	for ctx.Err() == nil {
 		c.mu.Lock()
 		s, found := c.virtualIPs.takeSuspect(boottime.Now())
@@ -57,7 +38,7 @@ func (c *ConflictDetector) excuseNetwork(ctx context.Context) {
 }
 
 // test excuses a claimant's machine if it answers for every address.
-func (c *ConflictDetector) test(ctx context.Context, s conflict) {
+func (c *Detector) test(ctx context.Context, s conflict) {
 	link, found := linkNamed(c.links(false), s.link)
 	mac, err := net.ParseMAC(s.mac)
 	if !found || err != nil || !answersAll(ctx, c.host, link, c.probeSource(link, s.addr), s.addr, mac) {
@@ -68,8 +49,8 @@ func (c *ConflictDetector) test(ctx context.Context, s conflict) {
 }
 
 // answersAll reports whether a machine answers probes for three addresses around ip. It is then the network itself,
-// and its answer for ip says nothing. source is as for Host.AskMachine.
-func answersAll(ctx context.Context, host Host, link vip.Link, source, ip netip.Addr, mac net.HardwareAddr) bool {
+// and its answer for ip says nothing. source is as for Prober.AskMachine.
+func answersAll(ctx context.Context, host Prober, link vip.Link, source, ip netip.Addr, mac net.HardwareAddr) bool {
 	for _, other := range scattered(ip) {
 		first, answered, err := host.ProbeConflict(ctx, link.Name, other)
 		if answered && !slices.Equal(first, mac) { // a second router was faster
@@ -82,8 +63,14 @@ func answersAll(ctx context.Context, host Host, link vip.Link, source, ip netip.
 	return true
 }
 
-// networkHasAnswered reports whether the reply from mac to a command's probe for ip says nothing about that address.
-func networkHasAnswered(ctx context.Context, host Host, links []vip.Link, linkName string, ip netip.Addr, mac net.HardwareAddr) bool {
+// InUse probes for an address on a link, and returns the machine that has it. The network's own answer does not count.
+func InUse(ctx context.Context, host Prober, links []vip.Link, linkName string, ip netip.Addr) (mac net.HardwareAddr, used bool, err error) {
+	mac, found, err := host.ProbeConflict(ctx, linkName, ip)
+	return mac, err == nil && found && !NetworkHasAnswered(ctx, host, links, linkName, ip, mac), err
+}
+
+// NetworkHasAnswered reports whether the reply from mac to a command's probe for ip says nothing about that address.
+func NetworkHasAnswered(ctx context.Context, host Prober, links []vip.Link, linkName string, ip netip.Addr, mac net.HardwareAddr) bool {
 	link, found := linkNamed(links, linkName)
 	return found && answersAll(ctx, host, link, netip.Addr{}, ip, mac)
 }
@@ -100,7 +87,7 @@ func scattered(ip netip.Addr) (others []netip.Addr) {
 }
 
 // excuse drops the claims of a router, and ignores further ones.
-func (c *ConflictDetector) excuse(mac string) {
+func (c *Detector) excuse(mac string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	b := &c.virtualIPs

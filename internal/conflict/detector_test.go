@@ -1,4 +1,4 @@
-package server
+package conflict
 
 import (
 	"fmt"
@@ -22,7 +22,7 @@ func TestConflictsAreCountedAndLoggedAtALimitedRate(t *testing.T) {
 	a := netip.MustParseAddr("10.0.0.100")
 	wall := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	const took = 100 * time.Second
-	var b conflictRecord
+	var b record
 	for i, st := range []struct {
 		at            time.Duration
 		mac, member   string
@@ -68,8 +68,8 @@ func TestOwnAndUnservedAddressesAreNoConflict(t *testing.T) {
 	mac := func(last byte) net.HardwareAddr { return net.HardwareAddr{2, 0, 0, 0, 0, last} }
 	defended, asked := 0, 0
 	// Whoever is asked may ask for the reports beneath a lock of its own.
-	var c *ConflictDetector
-	c = &ConflictDetector{
+	var c *Detector
+	c = &Detector{
 		log:    slog.New(slog.DiscardHandler),
 		serves: func(link int, ip netip.Addr) bool { return link == 2 && ip == a },
 		defend: func(int, netip.Addr) { defended++ },
@@ -92,21 +92,21 @@ func TestOwnAndUnservedAddressesAreNoConflict(t *testing.T) {
 	}
 	c.heard(vip.Conflict{Addr: a, MAC: mac(8), Link: 3})                                 // on another network
 	c.heard(vip.Conflict{Addr: netip.MustParseAddr("10.0.0.101"), MAC: mac(8), Link: 2}) // not served here
-	if got, n := c.now(); n != 0 || len(got) != 0 || defended != 0 {
+	if got, n := c.Recent(); n != 0 || len(got) != 0 || defended != 0 {
 		t.Errorf("%d claims: %+v", n, got)
 	}
 	for range 3 {
 		c.heard(vip.Conflict{Addr: a, MAC: mac(8), Link: 2})
 	}
 	c.heard(vip.Conflict{Addr: a, MAC: mac(9), Link: 2})
-	got, n := c.now()
+	got, n := c.Recent()
 	if n != 4 || len(got) != 2 || got[0].Member != "lb2" || got[1].Count != 3 || got[1].Port != "port7" || defended != 4 {
 		t.Errorf("%d claims, defended %d times: %+v", n, defended, got)
 	}
 	if asked > 2 {
 		t.Errorf("the interfaces were listed %d times", asked)
 	}
-	st := api.Status{Nodes: []api.Node{{Name: "lb1", Alive: true, Claims: apiConflicts(got)}}}
+	st := api.Status{Nodes: []api.Node{{Name: "lb1", Alive: true, Claims: Claims(got)}}}
 	verdict.Judge(&st, time.Now(), nil)
 	for i, want := range []string{
 		"TWO NODES CLAIM 10.0.0.100: lb1 owns it, and 10.0.0.100 is claimed by lb2 (02:00:00:00:00:09) on eth0, bridge port port7: once",
@@ -133,7 +133,7 @@ func TestVRRPRouterThatPreemptsIsNoConflict(t *testing.T) {
 		testutil.Synctest(t, func(t *testing.T) {
 			var yielded atomic.Bool
 			var defended atomic.Uint64
-			c := &ConflictDetector{
+			c := &Detector{
 				log:      slog.New(slog.DiscardHandler),
 				serves:   func(int, netip.Addr) bool { return !yielded.Load() },
 				defend:   func(int, netip.Addr) { defended.Add(1) },
@@ -149,7 +149,7 @@ func TestVRRPRouterThatPreemptsIsNoConflict(t *testing.T) {
 			time.Sleep(preemptionClaims / 2)
 			yielded.Store(tt.yields)
 			time.Sleep(preemptionClaims)
-			if _, n := c.now(); n != tt.want || defended.Load() != tt.want {
+			if _, n := c.Recent(); n != tt.want || defended.Load() != tt.want {
 				t.Errorf("%s: %d claims, %d defended, want %d", tt.name, n, defended.Load(), tt.want)
 			}
 		})
@@ -159,7 +159,7 @@ func TestVRRPRouterThatPreemptsIsNoConflict(t *testing.T) {
 // TestFloodOfConflictsDoesNotFloodTheLog: the log says once that it leaves claims out, and still logs a member's.
 func TestFloodOfConflictsDoesNotFloodTheLog(t *testing.T) {
 	var log strings.Builder
-	c := &ConflictDetector{
+	c := &Detector{
 		log:    slog.New(slog.NewTextHandler(&log, nil)),
 		defend: func(int, netip.Addr) {},
 		member: func(mac string) string { return map[string]string{"02:00:00:00:00:63": "lb2"}[mac] },

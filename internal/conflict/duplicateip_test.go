@@ -1,4 +1,4 @@
-package server
+package conflict
 
 import (
 	"log/slog"
@@ -27,7 +27,7 @@ func TestDuplicateNodeIPIsDetected(t *testing.T) {
 		{Index: 4, Name: "macvlan0", MAC: mac(3)},
 		{Index: 5, Name: "bond-port", MAC: mac(4), Port: true},
 	}
-	c := &ConflictDetector{
+	c := &Detector{
 		log:    slog.New(slog.DiscardHandler),
 		serves: func(int, netip.Addr) bool { return false },
 		defend: func(int, netip.Addr) { t.Error("the address is defended") },
@@ -56,7 +56,7 @@ func TestDuplicateNodeIPIsDetected(t *testing.T) {
 	} {
 		c.heard(none)
 	}
-	if got := c.duplicateIPs(); len(got) != 0 {
+	if got := c.DuplicateIPs(); len(got) != 0 {
 		t.Fatalf("duplicates: %+v", got)
 	}
 	c.asked = 0 // a second later
@@ -66,18 +66,18 @@ func TestDuplicateNodeIPIsDetected(t *testing.T) {
 	c.heard(vip.Conflict{Addr: own, MAC: mac(7), Link: 2}) // the links were listed before: may be a new one
 	c.asked = 0
 	c.heard(vip.Conflict{Addr: own, MAC: mac(9), Link: 2}) // a member, at whatever time
-	got, reported := c.duplicateIPs(), c.ReportedDuplicateIPs()
+	got, reported := c.DuplicateIPs(), c.ReportedDuplicateIPs()
 	if len(got) != 2 || len(reported) != 2 || got[0].Member != "lb2" || got[1].Count != 3 || got[1].MAC != mac(8).String() {
 		t.Fatalf("duplicates: %+v, reported %+v", got, reported)
 	}
-	if virtualClaims, n := c.now(); n != 0 || len(virtualClaims) != 0 {
+	if virtualClaims, n := c.Recent(); n != 0 || len(virtualClaims) != 0 {
 		t.Errorf("counted as claims of virtual addresses: %+v", virtualClaims)
 	}
 	for itself, want := range map[string]string{
 		"this one":   "two machines use the address 10.0.0.1 of node lb1: this one and 02:00:00:00:00:08 on eth0, heard 3 times since ",
 		"lb1 itself": "two machines use the address 10.0.0.1 of node lb1: lb1 itself and 02:00:00:00:00:08 on eth0, heard 3 times since ",
 	} {
-		st := api.Status{Standalone: true, Nodes: []api.Node{{Name: "lb1", AddressClaims: apiDuplicateIPs("lb1", itself, got)}}}
+		st := api.Status{Standalone: true, Nodes: []api.Node{{Name: "lb1", AddressClaims: DuplicateIPClaims("lb1", itself, got)}}}
 		verdict.Judge(&st, time.Now(), nil)
 		w := st.Warnings
 		if len(w) != 2 || !strings.HasPrefix(w[1], want) || !strings.Contains(w[1], "raftvip node move-here") {

@@ -1,4 +1,4 @@
-package server
+package conflict
 
 import (
 	"context"
@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/display"
-	"github.com/raftvip/raftvip/internal/health"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
+	"github.com/raftvip/raftvip/internal/sys/hostport"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip"
 )
@@ -28,7 +27,7 @@ const (
 // can forge one.
 
 // followOwn keeps the listener at this node's own addresses until ctx ends.
-func (c *ConflictDetector) followOwn(ctx context.Context) {
+func (c *Detector) followOwn(ctx context.Context) {
 	for {
 		wait := reachedEvery
 		if addrs, ok := c.ownAddresses(ctx); ok {
@@ -46,7 +45,7 @@ func (c *ConflictDetector) followOwn(ctx context.Context) {
 }
 
 // Moved signals that this node's address has changed. It does nothing if c is nil.
-func (c *ConflictDetector) Moved() {
+func (c *Detector) Moved() {
 	if c == nil {
 		return
 	}
@@ -54,7 +53,7 @@ func (c *ConflictDetector) Moved() {
 }
 
 // setOwn sets the addresses that are this node's own if an interface has them.
-func (c *ConflictDetector) setOwn(addrs []netip.Addr) {
+func (c *Detector) setOwn(addrs []netip.Addr) {
 	c.listening.Lock()
 	defer c.listening.Unlock()
 	if !slices.Equal(c.own, addrs) {
@@ -64,7 +63,7 @@ func (c *ConflictDetector) setOwn(addrs []netip.Addr) {
 }
 
 // setVirtual sets the virtual addresses to listen for.
-func (c *ConflictDetector) setVirtual(addrs []netip.Addr) {
+func (c *Detector) setVirtual(addrs []netip.Addr) {
 	c.listening.Lock()
 	defer c.listening.Unlock()
 	c.virtual = addrs
@@ -72,12 +71,12 @@ func (c *ConflictDetector) setVirtual(addrs []netip.Addr) {
 }
 
 // listen is called with listening held.
-func (c *ConflictDetector) listen() { c.listener.Listen(slices.Concat(c.virtual, c.own)) }
+func (c *Detector) listen() { c.listener.Listen(slices.Concat(c.virtual, c.own)) }
 
 // uses reports whether a claim is for this node's own address, on the link that has it. A virtual
 // router's MAC address is ignored: it belongs to whichever router is master (RFC 9568 7.3), and so
 // identifies no machine.
-func (c *ConflictDetector) uses(claim vip.Conflict, links []vip.Link) bool {
+func (c *Detector) uses(claim vip.Conflict, links []vip.Link) bool {
 	c.listening.Lock()
 	own := slices.Contains(c.own, claim.Addr)
 	c.listening.Unlock()
@@ -93,7 +92,7 @@ func virtualMAC(mac net.HardwareAddr) bool {
 
 // noteDuplicateIP records another machine's claim of this node's own address. A new claimant is
 // accepted only if the links were just listed, because its warning stays for a long time.
-func (c *ConflictDetector) noteDuplicateIP(claim vip.Conflict, link string, fresh bool) {
+func (c *Detector) noteDuplicateIP(claim vip.Conflict, link string, fresh bool) {
 	mac, now := claim.MAC.String(), boottime.Now()
 	by, member := claimant{claim.Addr, mac}, c.member(mac)
 	c.mu.Lock()
@@ -117,7 +116,7 @@ func (c *ConflictDetector) noteDuplicateIP(claim vip.Conflict, link string, fres
 
 // ReportedDuplicateIPs returns the duplicates of this node's address to report to other nodes, or nil if c is
 // nil.
-func (c *ConflictDetector) ReportedDuplicateIPs() []health.Conflict {
+func (c *Detector) ReportedDuplicateIPs() []api.Conflict {
 	if c == nil {
 		return nil
 	}
@@ -126,8 +125,8 @@ func (c *ConflictDetector) ReportedDuplicateIPs() []health.Conflict {
 	return c.duplicates.toReport(boottime.Now())
 }
 
-// duplicateIPs returns the machines that have recently used this node's own address.
-func (c *ConflictDetector) duplicateIPs() []health.Conflict {
+// DuplicateIPs returns the machines that have recently used this node's own address.
+func (c *Detector) DuplicateIPs() []api.Conflict {
 	if c == nil {
 		return nil
 	}
@@ -138,13 +137,13 @@ func (c *ConflictDetector) duplicateIPs() []health.Conflict {
 
 // ownAddresses returns the addresses at which members reach this node, without wildcard, loopback
 // and virtual addresses. ok is false if a host name does not resolve yet.
-func (c *ConflictDetector) ownAddresses(ctx context.Context) (addrs []netip.Addr, ok bool) {
+func (c *Detector) ownAddresses(ctx context.Context) (addrs []netip.Addr, ok bool) {
 	ok = true
 	for _, address := range c.reached() {
 		if host, _, err := net.SplitHostPort(address); err != nil || host == "" {
 			continue // every address of the machine
 		}
-		at, err := resolve(ctx, address)
+		at, err := hostport.Resolve(ctx, address)
 		if err != nil {
 			ok = false
 			continue
@@ -154,14 +153,4 @@ func (c *ConflictDetector) ownAddresses(ctx context.Context) (addrs []netip.Addr
 		}
 	}
 	return addrs, ok
-}
-
-// apiDuplicateIPs converts duplicates for the API. It cleans their text, which may come from
-// another node.
-func apiDuplicateIPs(node, itself string, list []health.Conflict) []api.Claim {
-	out := apiConflicts(list)
-	for i := range out {
-		out[i].Seen = display.Clean(list[i].DuplicateIPText(node, itself))
-	}
-	return out
 }

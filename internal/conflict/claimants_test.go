@@ -1,17 +1,13 @@
-package server
+package conflict
 
 import (
 	"net/netip"
 	"testing"
 	"time"
-
-	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/health"
 )
 
 func TestClaimantIsProbedUntilItIsSilent(t *testing.T) {
-	var b conflictRecord
+	var b record
 	addr := netip.MustParseAddr("192.0.2.10")
 	stranger := claimant{addr, "x"}
 	b.note(time.Minute, 0, time.Now(), claimant{addr, "m"}, "eth0", "lb2")
@@ -42,16 +38,5 @@ func TestClaimantIsProbedUntilItIsSilent(t *testing.T) {
 	}
 	if s := b.seen[stranger]; s.last != time.Minute+3*probeEvery || s.count != 1 {
 		t.Errorf("the last claim is at %v, and %d are counted; want the time of the answer, and 1", s.last, s.count)
-	}
-}
-
-func TestClaimOfAMachineThatHasJoined(t *testing.T) {
-	claims := []api.Claim{{MAC: "02:00:00:00:00:03"}, {MAC: "02:00:00:00:00:09"}, {MAC: "02:00:00:00:00:03", Member: "lb3"}}
-	reports := map[string]health.Seen{"id": {NodeReport: health.NodeReport{MACs: []string{"02:00:00:00:00:03"}}}}
-	nameNewMembers(claims, &state.State{Nodes: map[string]state.NodeRecord{"id": {Name: "lb3"}}}, reports)
-	for i, want := range []string{"lb3", "", ""} {
-		if got := claims[i].JoinedAs; got != want {
-			t.Errorf("claim %d: JoinedAs = %q, want %q", i, got, want)
-		}
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package conflict
 
 import (
 	"bytes"
@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -83,4 +84,33 @@ func sentBy(mac net.HardwareAddr) []bpf.Instruction {
 		bpf.RetConstant{Val: maxAnswer},
 		bpf.RetConstant{Val: 0},
 	}
+}
+
+// A Prober asks the LAN which machine has an address.
+type Prober interface {
+	ProbeConflict(ctx context.Context, link string, ip netip.Addr) (net.HardwareAddr, bool, error)
+	AskMachine(ctx context.Context, link vip.Link, mac net.HardwareAddr, source, addr netip.Addr) (answers bool, err error)
+}
+
+// A Host probes the LAN, and listens to it. Each method behaves as that of Linux.
+type Host interface {
+	Prober
+	NewConflictListener(log *slog.Logger, sink func(vip.Conflict)) Listener
+}
+
+// A Listener is a *vip.ConflictListener.
+type Listener interface {
+	Listen([]netip.Addr)
+	Run(context.Context) error
+}
+
+// Linux is the real Host.
+type Linux struct{}
+
+func (Linux) ProbeConflict(ctx context.Context, link string, ip netip.Addr) (net.HardwareAddr, bool, error) {
+	return vip.ProbeConflict(ctx, link, ip)
+}
+
+func (Linux) NewConflictListener(log *slog.Logger, sink func(vip.Conflict)) Listener {
+	return vip.NewConflictListener(log, sink)
 }
