@@ -229,6 +229,7 @@ var leaseReaders = []string{
 	"internal/lab/cmd/sim",         // test code: runs whole daemons
 	"internal/lab/differential",    // test code: the same
 	"internal/testutil/daemontest", // test code: the same
+	"internal/daemon/traces",       // test code: the same
 }
 
 // TestClusterPackagesImportOnlyLowerLayers: authority flows down the list of cluster/DESIGN.md, "Parts".

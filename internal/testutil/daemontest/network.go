@@ -28,6 +28,8 @@ type Network struct {
 	firstIPs map[netip.Addr]netip.Addr
 	delays   map[Direction]time.Duration
 	weather  map[Direction]Weather
+	// fixed, unless it is 0, replaces the random latency.
+	fixed time.Duration
 	// usual is the weather of the other directions.
 	usual   Weather
 	traffic Traffic
@@ -59,6 +61,9 @@ func (n *Network) Traffic() Traffic {
 
 // latency draws the time of one packet. mu is held.
 func (n *Network) latency(d Direction) time.Duration {
+	if n.fixed > 0 {
+		return n.delays[d] + n.fixed
+	}
 	return n.delays[d] + 100*time.Microsecond + time.Duration(n.random.IntN(400_000))
 }
 
@@ -96,6 +101,9 @@ func (n *Network) CutStreams(all ...Direction) (heal func()) {
 // CutCalls drops all packets of the connections that the machine From opens to the address To. Other connections
 // between the two machines pass, as on another card. Router stands for the register.
 func (n *Network) CutCalls(all ...Direction) (heal func()) { return n.count(n.callCuts, all) }
+
+// FixLatency gives every packet the same latency, so that the number of hops decides which message arrives first.
+func (n *Network) FixLatency(d time.Duration) { n.change(func() { n.fixed = d }) }
 
 // Delay adds to the latency of a direction. 0 ends that.
 func (n *Network) Delay(d Direction, by time.Duration) { n.change(func() { n.delays[d] = by }) }
