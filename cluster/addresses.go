@@ -24,7 +24,7 @@ func (n *Node) Readdress(address string) {
 	if old := n.address.Swap(&address); *old == address {
 		return
 	}
-	n.wake()
+	n.reports.Wake()
 	n.changed.Notify()
 }
 
@@ -39,7 +39,7 @@ func (n *Node) SetPeerAddresses(addresses []string) error {
 		return err
 	}
 	n.seeds.Store(&addresses)
-	n.wake()
+	n.reports.Wake()
 	group.Signal(n.findings.changed)
 	return nil
 }

@@ -202,7 +202,7 @@ func (n *Node) lost(ctx context.Context, old state.NodeRecord) error {
 	for {
 		changed := n.Changed()
 		heard := time.Duration(math.MaxInt64) // time since the member was last heard
-		for _, r := range n.reports.all() {
+		for _, r := range n.reports.Relayed() {
 			if r.NodeID == old.ID {
 				heard = r.Age
 			}

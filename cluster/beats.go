@@ -49,12 +49,12 @@ func (n *Node) withDatagrams(stream beat.Conn, conn *port.Conn) beat.Conn {
 		n.log.Debug("heartbeats use only TCP", "member", conn.Peer, "reason", err)
 		return stream
 	}
-	return beat.WithDatagrams(stream, &stampedConn{Conn: datagrams, reports: n.reports, peer: conn.Peer})
+	return beat.WithDatagrams(stream, n.reports.Stamped(datagrams, conn.Peer))
 }
 
 // beatAnswered is called with a member's response time for each beat.
 func (n *Node) beatAnswered(id string, took time.Duration) {
-	n.heardFrom(id)
+	n.pauses.Heard(id, n.group)
 	if n.opts.RoundTrip != nil {
 		n.opts.RoundTrip(id, took)
 	}
@@ -165,7 +165,7 @@ func (n *Node) answerBeatsOf(conn *port.Conn) error {
 			return beat.Result{Verdict: beat.Failed, Why: "the group does not run on this node"}
 		}
 		if g == n.group {
-			defer n.heardFrom(from.ID)
+			defer n.pauses.Heard(from.ID, g)
 		}
 		return g.HandleHeartbeat(from, address, l.Term)
 	}, func(id string, request []byte) []byte {

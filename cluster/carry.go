@@ -20,7 +20,7 @@ type Predecessor struct {
 func (n *Node) Incarnation() identity.Incarnation { return n.holders.Run }
 
 // ReportNow sends this node's report without waiting for its interval, as after a change of Options.WantedHeartbeat.
-func (n *Node) ReportNow() { n.wake() }
+func (n *Node) ReportNow() { n.reports.Wake() }
 
 // predecessor hands out Options.Predecessor while the node is opened.
 type predecessor struct {

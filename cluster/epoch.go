@@ -373,7 +373,7 @@ func (n *Node) follow(ctx context.Context, s store.Successor) (what string, err 
 	default:
 		return "", nil
 	}
-	before, err := n.opts.DataDir.Replace(func(d *store.DataDir) error { return createWith(d, next, *n.trust.keyring.Load(), cache) })
+	before, err := n.opts.DataDir.Replace(func(d *store.DataDir) error { return createWith(d, next, n.trust.Keyring(), cache) })
 	if err != nil {
 		return "", err
 	}

@@ -183,6 +183,6 @@ func (n *Node) joinTrusted(ctx context.Context, address string) error {
 	n.persisted.cache.Store(&cache)
 	n.group.SetTiming(0, got.Heartbeat) // version 0, so that any applied state wins
 	n.setPhase("")
-	n.wake()
+	n.reports.Wake()
 	return nil
 }

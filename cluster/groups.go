@@ -351,7 +351,7 @@ func (n *Node) reconcileGroups(ctx context.Context) error {
 	}
 	n.noteHeirs(s)
 	reports := make(map[string]SeenReport)
-	for _, r := range n.reports.all() {
+	for _, r := range n.reports.Relayed() {
 		reports[r.NodeID] = r
 	}
 	var failures []error

@@ -118,7 +118,7 @@ func TestReportsDoNotWaitForTheDisk(t *testing.T) {
 	for _, hint := range []string{"1", "2"} {
 		m.SetHealth([]byte(hint))
 		testutil.Eventually(t, "a report", func() bool {
-			return slices.ContainsFunc(m.reports.all(), func(r SeenReport) bool { return string(r.Health) == hint })
+			return slices.ContainsFunc(m.reports.Relayed(), func(r SeenReport) bool { return string(r.Health) == hint })
 		})
 	}
 }

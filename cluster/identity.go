@@ -101,7 +101,7 @@ func (n *Node) meet(proto, nodeID, run string, begun time.Duration, address stri
 	if !ok || !n.member(nodeID) {
 		return nil
 	}
-	n.pauses.met(nodeID, r.Boot)
+	n.pauses.Met(nodeID, r.Boot)
 	n.cut(nodeID, n.holders.Met(nodeID, r, begun, address))
 	if f := n.holders.FencedOut(nodeID, r.Boot); f != nil && proto != pki.ProtoAPI {
 		return fmt.Errorf("node %s does not take part: %s", nodeID, f.Text)
@@ -165,7 +165,7 @@ func (n *Node) keepIdentities(ctx context.Context) {
 // allWell reports whether every member reports with a plausible clock, and no identity is in doubt.
 func (n *Node) allWell() bool {
 	fresh := 0
-	for _, r := range n.reports.all() {
+	for _, r := range n.reports.Relayed() {
 		if n.member(r.NodeID) && r.Age < reportFresh && r.ClockOffset.Abs() < time.Minute {
 			fresh++
 		}

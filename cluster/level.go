@@ -34,7 +34,7 @@ func (n *Node) raise(ctx context.Context) error {
 	if !s.Founded() || s.FeatureLevel() >= state.BaseLevel || !n.group.Status().Leading {
 		return nil
 	}
-	if all, _ := supportOf(s, n.opts.Identity.NodeID, n.reports.all()); !all || n.opts.DelaysRaise != nil && n.opts.DelaysRaise() {
+	if all, _ := supportOf(s, n.opts.Identity.NodeID, n.reports.Relayed()); !all || n.opts.DelaysRaise != nil && n.opts.DelaysRaise() {
 		return nil
 	}
 	n.log.Info("raising the feature level: every member supports it", "from", s.FeatureLevel(), "to", state.BaseLevel)
@@ -49,7 +49,7 @@ func (n *Node) raise(ctx context.Context) error {
 // beside an older member, which might halt.
 func (n *Node) prepareSetting(ctx context.Context) error {
 	s := n.State()
-	if _, older := supportOf(s, n.opts.Identity.NodeID, n.reports.all()); older != "" && s.FeatureLevel() < state.BaseLevel {
+	if _, older := supportOf(s, n.opts.Identity.NodeID, n.reports.Relayed()); older != "" && s.FeatureLevel() < state.BaseLevel {
 		return refuseOlder(older)
 	}
 	return n.raise(ctx)

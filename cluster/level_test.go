@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/internal/reports"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/testutil"
@@ -100,8 +101,8 @@ func TestOlderMemberKeepsTheLevel(t *testing.T) {
 		}
 		reportsFor := func(level int) {
 			for range 10 {
-				leader.reports.put(SeenReport{Report: Report{NodeID: lb3, Level: level, Clock: time.Now()}})
-				time.Sleep(reportInterval)
+				leader.reports.Put(SeenReport{Report: Report{NodeID: lb3, Level: level, Clock: time.Now()}})
+				time.Sleep(reports.Interval)
 			}
 		}
 		track := state.Command{Track: &state.TrackCommand{Service: "haproxy.service", Tracked: true}}

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/internal/reports"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
@@ -29,7 +30,7 @@ const (
 	// maxReason limits the reason of a transfer in bytes.
 	maxReason = 1024
 	// reportFresh is the age up to which a report shows that a node is alive.
-	reportFresh = 3 * reportInterval
+	reportFresh = reports.Fresh
 	// LostAfter is how long a member must be unresponsive before another node may replace it.
 	LostAfter = reportFresh
 )
@@ -102,8 +103,8 @@ func (n *Node) reconcile(ctx context.Context, settle *settling) error {
 		return err
 	}
 	reports := make(map[string]SeenReport)
-	n.reports.keepOnly(s.Nodes)
-	for _, r := range n.reports.all() {
+	n.reports.KeepOnly(s.Nodes)
+	for _, r := range n.reports.Relayed() {
 		reports[r.NodeID] = r
 	}
 	// A problem with one node must not block the updates of the others.
@@ -135,7 +136,7 @@ func (n *Node) reconcile(ctx context.Context, settle *settling) error {
 		n.reconcileRaft(n.State(), reports),
 		n.reconcilePair(ctx, n.State(), reports),
 		n.raise(ctx),
-		n.retire(ctx, n.State()),
+		n.rotation().Retire(ctx, n.State()),
 		n.settle(ctx, n.State(), reports, settle))...)
 }
 

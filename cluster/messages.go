@@ -2,12 +2,10 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/transport/identity"
 	"github.com/raftvip/raftvip/internal/transport/port"
 )
@@ -16,7 +14,6 @@ import (
 const (
 	pathHello   = "/peer/hello"
 	pathJoin    = "/peer/join"
-	pathReport  = "/peer/report"
 	pathPrepare = "/peer/prepare"
 	pathRelease = "/peer/release"
 	// pathReleases takes the releases of several groups.
@@ -26,9 +23,11 @@ const (
 	pathFree     = "/peer/free"
 	pathPair     = "/peer/pair"
 	pathYield    = "/peer/yield"
-	pathStage    = "/peer/stage-secret"
 	pathEpoch    = "/peer/epoch" // like pathHello, but also open to removed nodes
 )
+
+// callTimeout limits one call of the node API.
+const callTimeout = 2 * time.Second
 
 // A Hello is a node's description of itself, given to any holder of the cluster secret.
 type Hello struct {
@@ -105,60 +104,6 @@ type JoinAnswer struct {
 type JoinWarning struct {
 	Text string `json:"text"`
 	Hint string `json:"hint"`
-}
-
-// A Report is a node's status, which it sends to the leader every second and after each change.
-// Only the newest report counts.
-type Report struct {
-	NodeID  string `json:"node_id"`
-	Address string `json:"address"`
-	// Applied is the state version that the node has applied and recorded on disk.
-	Applied uint64 `json:"applied"`
-	// Clock is the node's wall clock, which is used to detect wrong clocks.
-	Clock time.Time `json:"clock"`
-	// MinHeartbeat is the shortest heartbeat timeout that the node's guard, its tie-breaker and Auto.Floor allow. 0
-	// means no limit.
-	MinHeartbeat time.Duration `json:"min_heartbeat,omitempty"`
-	// Auto is what the node knows about the pauses of members.
-	Auto AutoHeartbeat `json:"auto_heartbeat,omitzero"`
-	// Level is the feature level that the node supports.
-	Level int `json:"level,omitempty"`
-	// Run is the reporting process. At is the node's term and last log index.
-	Run identity.Incarnation `json:"run,omitzero"`
-	At  identity.Position    `json:"at,omitzero"`
-	// StateIndex is the newest applied log entry, and StateHash the hash of the state after it.
-	StateIndex uint64 `json:"state_index,omitempty"`
-	StateHash  string `json:"state_hash,omitempty"`
-	// Secret is the fingerprint of the secret that the node uses and has on disk. It is "" for a
-	// cluster's first secret. OldSecret is set if the node still accepts the previous one.
-	Secret    string `json:"secret,omitempty"`
-	OldSecret bool   `json:"old_secret,omitempty"`
-	// Disk says whether the node could write a vote.
-	Disk store.DiskHealth `json:"disk,omitzero"`
-	// Unheard are the live members that do not reply to the node.
-	Unheard []Unheard `json:"unheard,omitempty"`
-	// Leaving is the ID of the member that the node, as leader, is removing; see WithdrawAndRemove.
-	Leaving string `json:"leaving,omitempty"`
-	// Stamp changes whenever the report has news. It is 0 if the node's version has no stamps.
-	Stamp uint32 `json:"stamp,omitempty"`
-	// Health is the health report for the leader's policy. This package does not interpret it.
-	Health json.RawMessage `json:"hint,omitempty"`
-}
-
-// A SeenReport is a report and its age.
-type SeenReport struct {
-	Report
-	// Age is the time since the leader received the report.
-	Age time.Duration `json:"age"`
-	// ClockOffset is how far the node's wall clock is ahead of the leader's.
-	ClockOffset time.Duration `json:"clock_offset"`
-	// Direct is set if the report came from the node itself, not through an earlier leader.
-	Direct bool `json:"-"`
-}
-
-// A reportAnswer is the leader's reply to a report: the newest report of every node.
-type reportAnswer struct {
-	Reports []SeenReport `json:"reports"`
 }
 
 // memberCalls implements group.PeerCaller over the node API.

@@ -14,6 +14,8 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/raftvip/raftvip/cluster/internal/reports"
+	"github.com/raftvip/raftvip/cluster/internal/trust"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/transport/pki"
@@ -44,7 +46,7 @@ func FuzzReport(f *testing.F) {
 	f.Add([]byte(`{"node_id":"lb2-0123abcd","address":"lb2:7355","clock":"2026-01-01T00:00:00+24:00"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var r Report
-		if json.Unmarshal(body, &r) != nil || checkReport(r) != nil {
+		if json.Unmarshal(body, &r) != nil || reports.Check(r) != nil {
 			return
 		}
 		passedOn, err := json.Marshal(r)
@@ -75,14 +77,14 @@ func FuzzMember(f *testing.F) {
 	f.Add([]byte(`{"node_id":"lb2-0123abcd","address":"127.0.0.1:7","applied":99,"hint":{}}`))
 	f.Add([]byte(`{"node_id":"lb1-0123abcd","founder":"127.0.0.1:7","epoch":{"number":1}}`))
 	f.Add([]byte(`{"secret":"` + pki.NewSecret().Text() + `"}`))
-	ofLeaders := []string{pathPrepare, pathRelease, pathRebind, pathFree, pathYield, pathStage}
+	ofLeaders := []string{pathPrepare, pathRelease, pathRebind, pathFree, pathYield, trust.Path}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var says greeting
 		if json.NewDecoder(bytes.NewReader(body)).Decode(&says); says.Address != address && state.CheckAddress(says.Address) == nil {
 			return // the leader would dial a stranger
 		}
 		ctx := context.WithValue(t.Context(), port.PeerIDKey{}, sender)
-		for _, path := range append([]string{pathHello, pathReport, pathPush, pathReleases}, ofLeaders...) {
+		for _, path := range append([]string{pathHello, reports.Path, reports.PathPush, pathReleases}, ofLeaders...) {
 			answer := httptest.NewRecorder()
 			handler.ServeHTTP(answer, httptest.NewRequestWithContext(ctx, http.MethodPost, path, bytes.NewReader(body)))
 			if !json.Valid(answer.Body.Bytes()) || answer.Code == http.StatusOK && slices.Contains(ofLeaders, path) {

@@ -16,9 +16,11 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/internal/pauses"
+	"github.com/raftvip/raftvip/cluster/internal/reports"
+	"github.com/raftvip/raftvip/cluster/internal/trust"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/machine"
@@ -142,26 +144,25 @@ type Node struct {
 
 	// Each of these parts synchronizes its own state.
 	groups    groupSet
-	trust     *trust
+	trust     *trust.Trust
 	epochs    epochs
 	holders   *identity.Incarnations // which processes hold the members' identities
 	diverged  *state.Divergence
 	findings  findingWatch
 	strangers strangers
-	reports   *reportTable
+	reports   *reports.Exchange
+	pauses    *pauses.Watch
 	persisted persisted
 	known     knownState
 	led       leadership
 	status    joinStatus
 
-	unheard unheardSince
-	pauses  pauseWatch
 	running atomic.Bool
 	// waits limits the logging of repeated errors. The error for a peer that is down alternates
 	// between a timeout and no route.
 	waits port.Refusals
-	// kick wakes the reporting loop, and members the membership loop.
-	kick, members chan struct{}
+	// members wakes the membership loop.
+	members chan struct{}
 }
 
 // startup is what a node found when it was opened. It does not change afterwards.
@@ -237,8 +238,7 @@ func OpenNode(o Options) (*Node, error) {
 		groups:   groupSet{byID: make(map[string]*ownership)},
 		findings: findingWatch{changed: make(chan struct{}, 1), urgent: make(chan struct{}, 1)},
 		guesses:  port.NewLimiter(port.GuessRate, port.GuessBurst, port.AllGuessRate, port.AllGuessBurst, true),
-		opts:     o, log: o.Log, changed: group.NewBroadcast(), reports: newReportTable(boottime.Now),
-		kick: make(chan struct{}, 1), members: make(chan struct{}, 1), unheard: make(unheardSince),
+		opts:     o, log: o.Log, changed: group.NewBroadcast(), members: make(chan struct{}, 1),
 	}
 	n.start.rolledBack, n.findings.voided = rolledBack, rolledBack
 	n.before = predecessorOf(o.Predecessor)
@@ -247,10 +247,11 @@ func OpenNode(o Options) (*Node, error) {
 	n.start.promiseEnd = boottime.Now() + n.start.promise
 	n.address.Store(&o.Advertise)
 	n.seeds.Store(&seeds)
-	if n.trust, err = newTrust(keyring, o.External, o.Identity.NodeID); err != nil {
+	n.trust, err = trust.New(trust.Options{Self: o.Identity.NodeID, Keyring: keyring, External: o.External, Save: n.saveKeyring, Changed: n.ReportNow, Log: o.Log})
+	if err != nil {
 		return nil, errors.Join(err, ln.Close())
 	}
-	creds := n.trust.creds
+	creds := n.trust.Credentials()
 	if err := n.openEpochs(creds); err != nil {
 		return nil, errors.Join(err, ln.Close())
 	}
@@ -276,7 +277,7 @@ func OpenNode(o Options) (*Node, error) {
 		return nil, err
 	}
 	n.beats = beat.NewSender(beat.Options{Dial: n.dialBeat, Now: boottime.Now, Log: o.Log, Sleep: group.HeartbeatSleep, Alarm: alarm, RoundTrip: n.beatAnswered})
-	n.loadPauses()
+	n.openReports()
 	n.persisted.marked = o.Identity.HasLog
 	n.persisted.cache.Store(&cache)
 	n.start.addresses, n.start.version = cache.Addresses, cache.Version
@@ -306,77 +307,6 @@ func (e *PortInUseError) Error() string { return "listen on " + e.Address + ": t
 
 // Unwrap returns the system's error.
 func (e *PortInUseError) Unwrap() error { return e.Err }
-
-// Run takes part in the cluster until ctx ends.
-func (n *Node) Run(ctx context.Context) error {
-	n.running.Store(true)
-	keepPair := n.openPair()
-	// Raft shuts down before the port closes, so that its last replies are sent.
-	portCtx, closePort := context.WithCancel(context.WithoutCancel(ctx))
-	defer closePort()
-	var ports errgroup.Group
-	ports.Go(func() error { return n.port.Run(portCtx) })
-	ports.Go(func() error { return n.beats.Run(portCtx) })
-	ports.Go(func() error { n.answerBeats(portCtx); return nil })
-	ports.Go(func() error { return n.serve(portCtx, n.port.API, n.apiHandler(), false) })
-	ports.Go(func() error { return n.serve(portCtx, n.port.Join, n.joinHandler(), true) })
-
-	tasks, ctx := errgroup.WithContext(ctx)
-	tasks.Go(func() error { return n.group.Run(ctx) })
-	tasks.Go(func() error { return n.keepGroups(ctx) })
-	tasks.Go(func() error { n.keepMembership(ctx); return nil })
-	tasks.Go(func() error { n.keepReporting(ctx); return nil })
-	tasks.Go(func() error { n.keepPushing(ctx); return nil })
-	tasks.Go(func() error { n.keepWarm(ctx); return nil })
-	tasks.Go(func() error { n.keepEndingDetours(ctx); return nil })
-	tasks.Go(func() error { n.keepBeats(ctx); return nil })
-	tasks.Go(func() error { n.keepConfirmingPauses(ctx); return nil })
-	tasks.Go(func() error { n.keepIdentities(ctx); return nil })
-	tasks.Go(func() error { n.keepEpochs(ctx); return nil })
-	tasks.Go(func() error { keepPair(ctx); return nil })
-	tasks.Go(func() error { n.keepTrust(ctx); return nil })
-	tasks.Go(func() error { n.followState(ctx); return nil })
-	tasks.Go(func() error { n.disk.Run(ctx); return nil })
-	tasks.Go(func() error { n.probe.Run(ctx); return nil })
-	tasks.Go(func() error { n.keepPersisted(ctx); return nil })
-	if n.opts.Identity.Origin == store.OriginPeers && !n.start.hasLog {
-		tasks.Go(func() error { n.form(ctx); return nil })
-	}
-	err := tasks.Wait()
-	closePort()
-	n.client.Close()
-	n.spare.client.Close()
-	n.seeker.Close()
-	n.port.Names.Close()
-	return errors.Join(err, ports.Wait(), n.store.Close(), n.votes.Close(), n.groups.stores.Close())
-}
-
-// sharedRequest limits the duration of a member's request on a shared port. That limits the memory
-// held by unfinished requests, which other clusters need too.
-const sharedRequest = 30 * time.Second
-
-// serve serves the HTTP requests of one protocol until ctx ends. An unauthenticated connection gets
-// one request, with tight limits on time and memory.
-func (n *Node) serve(ctx context.Context, ln net.Listener, h http.Handler, newcomers bool) error {
-	server := &http.Server{
-		Handler: h, ConnContext: port.ConnContext,
-		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 10 * time.Minute, MaxHeaderBytes: port.MaxHeader,
-		ErrorLog: slog.NewLogLogger(n.opts.RaftLog.Handler(), slog.LevelDebug),
-	}
-	if n.opts.Listener != nil {
-		server.ReadTimeout = sharedRequest
-	}
-	if newcomers {
-		server.ReadTimeout, server.ReadHeaderTimeout, server.WriteTimeout = port.JoinReadTimeout, port.JoinReadTimeout, port.JoinTimeout
-		server.SetKeepAlivesEnabled(false)
-	}
-	stop := context.AfterFunc(ctx, func() { server.Close() })
-	defer stop()
-	if err := server.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
-		return fmt.Errorf("serve node API: %w", err)
-	}
-	return nil
-}
 
 // State returns the replicated state that this node has applied. The caller must not modify it.
 func (n *Node) State() *state.State { return n.group.State() }

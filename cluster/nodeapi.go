@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/internal/pauses"
+	"github.com/raftvip/raftvip/cluster/internal/reports"
+	"github.com/raftvip/raftvip/cluster/internal/trust"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/pair"
 	"github.com/raftvip/raftvip/internal/transport/port"
@@ -91,8 +94,8 @@ func (n *Node) apiHandler() http.Handler {
 	mux := http.NewServeMux()
 	port.Handle(mux, pathHello, n.handleHello)
 	port.Handle(mux, pathJoin, n.handleJoin)
-	port.Handle(mux, pathReport, n.handleReport)
-	port.Handle(mux, pathPush, n.handlePush)
+	port.Handle(mux, reports.Path, n.reports.Handle)
+	port.Handle(mux, reports.PathPush, n.reports.HandlePush)
 	port.Handle(mux, pathPrepare, n.handlePrepare)
 	port.Handle(mux, pathRelease, n.handleRelease)
 	port.Handle(mux, pathReleases, n.handleReleases)
@@ -100,9 +103,9 @@ func (n *Node) apiHandler() http.Handler {
 	port.Handle(mux, pathHolders, n.handleHolders)
 	port.Handle(mux, pathFree, n.handleFree)
 	port.Handle(mux, pathPair, n.handlePair)
-	port.Handle(mux, pathRunTime, n.handleRunTime)
+	port.Handle(mux, pauses.Path, n.pauses.Handle)
 	port.Handle(mux, pathYield, n.handleYield)
-	port.Handle(mux, pathStage, n.handleStage)
+	port.Handle(mux, trust.Path, n.rotation().Handle)
 	port.Handle(mux, pathEpoch, n.handleHello)
 	if n.opts.Handler != nil {
 		mux.Handle("/", n.membersOnly(n.opts.Handler))

@@ -47,7 +47,7 @@ func (h pairHost) StatusChanged() { h.reconcileSoon() }
 
 var _ pair.KeyedHost = pairHost{}
 
-func (h pairHost) Keys(purpose string) [][]byte { return h.trust.keyring.Load().Derive(purpose) }
+func (h pairHost) Keys(purpose string) [][]byte { return h.trust.Keyring().Derive(purpose) }
 
 func (h pairHost) Exchange(ctx context.Context, peer string, out pair.Note) (in pair.Note, err error) {
 	address := port.PlaceholderAddress(peer) // the address book may know better than an unapplied state

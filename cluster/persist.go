@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/internal/reports"
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/transport/identity"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -47,14 +48,14 @@ const cacheEvery = 10 * time.Second
 
 // keepPersisted keeps the cache on disk up to date until ctx ends. No other loop waits for that.
 func (n *Node) keepPersisted(ctx context.Context) {
-	ticks := wait.NewTicker(reportInterval)
+	ticks := wait.NewTicker(reports.Interval)
 	defer ticks.Stop()
 	for {
 		changed := n.Changed()
 		version := n.keep()
 		before := n.persisted.reported.Swap(version)
-		if version != before && (n.leaderAwaitsVersion() || n.reports.understate(version)) {
-			n.wake()
+		if version != before && (n.leaderAwaitsVersion() || n.reports.Understates(version)) {
+			n.reports.Wake()
 		}
 		select {
 		case <-changed:
@@ -76,7 +77,7 @@ func (n *Node) leaderAwaitsVersion() bool {
 func (n *Node) keep() (version uint64) {
 	version, err := n.persist()
 	text := ""
-	if err = cmp.Or(err, n.savePauses()); err != nil {
+	if err = cmp.Or(err, n.pauses.Save()); err != nil {
 		text = "cannot write the data directory: " + err.Error()
 	}
 	if before := n.persisted.fault.Swap(&text); text != "" && (before == nil || *before != text) {

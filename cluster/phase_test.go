@@ -42,7 +42,7 @@ func TestFailedBootstrapIsReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		testutil.Eventually(t, "the reason", func() bool { return strings.Contains(m.Phase(), "192.0.2.10 is in instance default") })
-		m.report(t.Context())
+		m.reports.ReportOnce(t.Context())
 		if m.Phase() == "" {
 			t.Error("the reason is gone at the next report")
 		}

@@ -187,7 +187,7 @@ func (n *Node) Recover(ctx context.Context, survivors []string, reason string) (
 	if err := refuseUnknownMembers(s, all); err != nil {
 		return "", err
 	}
-	before, err = BeginEpoch(n.opts.DataDir, id, *n.trust.keyring.Load(), all, r, n.opts.RaftLog)
+	before, err = BeginEpoch(n.opts.DataDir, id, n.trust.Keyring(), all, r, n.opts.RaftLog)
 	if err != nil {
 		return "", err
 	}

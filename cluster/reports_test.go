@@ -2,103 +2,66 @@ package cluster
 
 import (
 	"encoding/json"
-	"errors"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
-	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/transport/identity"
-	"github.com/raftvip/raftvip/internal/transport/port"
+	"github.com/raftvip/raftvip/cluster/internal/reports"
+	"github.com/raftvip/raftvip/internal/testutil"
 )
 
-func TestInvalidMemberReportIsRefused(t *testing.T) {
-	for _, tt := range []struct {
-		name   string
-		change func(*Report)
-		want   string // "" for none
-	}{
-		{"plain", func(r *Report) {}, ""},
-		{"guard lifetime", func(r *Report) { r.MinHeartbeat = 6667 * time.Millisecond }, ""},
-		{"a year", func(r *Report) { r.MinHeartbeat = 365 * 24 * time.Hour }, "min_heartbeat"},
-		{"negative", func(r *Report) { r.MinHeartbeat = -1 }, "min_heartbeat"},
-		{"4 MB of hint", func(r *Report) { r.Health = json.RawMessage(strings.Repeat(" ", 4<<20)) }, "health report of 4194304 bytes"},
-		{"last entry", func(r *Report) { r.Applied = 1<<64 - 1 }, "entry"},
-		{"no port", func(r *Report) { r.Address = "lb1" }, "HOST:PORT"},
-		{"a line in the address", func(r *Report) { r.Address = "lb1\nx:7" }, "address"},
-	} {
-		r := Report{NodeID: "a", Address: "10.0.0.1:7355", Run: identity.Incarnation{Boot: identity.NewBoot()}}
-		tt.change(&r)
-		err := checkReport(r)
-		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
-			t.Errorf("%s: %v, want %q", tt.name, err, tt.want)
+// Each new leader of a group hears from the other nodes directly after its election, and again when
+// their health changes.
+func TestGroupLeaderGetsReportsDirectly(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		all := patientNodes(t)
+		configure(t, all, instancesIn("a"))
+		testutil.Eventually(t, "the group has its list", func() bool { return listed(all, map[string]string{"a": "192.0.2.1 "}) })
+		id, _ := all[0].State().GroupByName("a")
+		from := leading(all...)
+		from.SetHealth(json.RawMessage(`"well"`))
+		for _, to := range all {
+			if to == from {
+				continue
+			}
+			testutil.Eventually(t, "the group has moved", func() bool {
+				for _, m := range all {
+					if m != to && m.Group(id).Status().Leading {
+						t.Logf("transfer: %v", m.Group(id).Transfer(t.Context(), to.Self().NodeID, "test", false))
+					}
+				}
+				return to.Group(id).Status().Leading
+			})
+			for _, health := range []string{`"well"`, `"failing"`, `"well"`} {
+				from.SetHealth(json.RawMessage(health))
+				testutil.Eventually(t, "a push of "+health, func() bool {
+					elected := to.Group(id).Status().Since
+					p := to.reports.Pushes()[from.Self().NodeID]
+					return string(p.Health) == health && p.At >= elected
+				})
+			}
 		}
-	}
-}
-
-// Followers read the leader's answer up to MaxBody: a longer one tells them nothing.
-func TestReplyWithLargeHealthReportsStaysWithinTheLimit(t *testing.T) {
-	var reports []SeenReport
-	for range 20 {
-		reports = append(reports, SeenReport{Report: Report{Health: json.RawMessage(`"` + strings.Repeat("x", maxHint-2) + `"`)}})
-	}
-	reports = append(reports, SeenReport{Report: Report{NodeID: "small", Health: json.RawMessage(`"y"`)}})
-	b, err := json.Marshal(reportAnswer{Reports: boundHints(reports)})
-	if err != nil || len(b) > port.MaxBody/2 || !strings.Contains(string(b), `"y"`) {
-		t.Errorf("answer of %d bytes: %v", len(b), err)
-	}
-}
-
-// What Raft does not take of one node does not keep the others from being added.
-func TestOneRefusedVoterDoesNotBlockAddingOthers(t *testing.T) {
-	s := state.New()
-	for _, n := range []state.NodeRecord{{ID: "a", Name: "a", Address: "h:1"}, {ID: "b", Name: "b", Address: "h:1"}, {ID: "c", Name: "c", Address: "h:3"}} {
-		s.Nodes[n.ID] = n
-	}
-	conf := raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "h:1"}, {ID: "gone", Address: "h:9"}}}
-	fresh := map[string]SeenReport{"b": {}, "c": {}}
-	changes := raftChanges(s, "a", conf, fresh, func(string) bool { return true })
-	var names []string
-	for _, c := range changes {
-		names = append(names, c.name)
-	}
-	if got := strings.Join(names, " "); got != "gone b c" {
-		t.Fatalf("changes: %s", got)
-	}
-	var made []string
-	err := firstChange(changes[1:], func(c raftChange) error {
-		if c.name == "b" {
-			return errors.New("found duplicate address")
-		}
-		made = append(made, c.name)
-		return nil
 	})
-	if len(made) != 1 || made[0] != "c" || err == nil || !strings.Contains(err.Error(), "b (h:1)") {
-		t.Errorf("made %v, told %v", made, err)
-	}
 }
 
-func TestAddressOfAMemberCannotBeReused(t *testing.T) {
-	s := state.New()
-	s.ClusterID, s.Level = "c", state.FeatureLevel
-	s.Nodes["a-1"] = state.NodeRecord{ID: "a-1", Name: "a", Address: "10.0.0.1:7355"}
-	join := func(id, name, address string) error {
-		_, err := s.Apply(state.Command{Join: &state.JoinCommand{Trusted: true, Level: state.FeatureLevel, Node: state.NodeRecord{ID: id, Name: name, Address: address}}}, 2)
-		return err
-	}
-	refusedWith(t, join("b-1", "b", "10.0.0.1:7355"), state.CodeAddressInUse)
-	for _, err := range []error{join("b-1", "b", "10.0.0.2:7355"), join("a-1", "a", "10.0.0.1:7355")} {
-		if err != nil {
-			t.Error(err)
+// Idle nodes stop sending their reports, which stay fresh on all nodes. A change still arrives.
+func TestIdleReportsTravelAsStamps(t *testing.T) {
+	inRealTime(t)
+	nodes, _ := threeNodes(t)
+	all := nodes[:]
+	lengthen(t, all, reports.StampsUpTo)
+	everywhere := func(ok func(SeenReport) bool) func() bool {
+		return func() bool {
+			for _, m := range all {
+				for _, r := range m.Reports() {
+					if r.NodeID != m.Self().NodeID && !ok(r) {
+						return false
+					}
+				}
+			}
+			return len(all[0].Reports()) == len(all)
 		}
 	}
-	reports := map[string]SeenReport{"a-1": {Report: Report{Address: "10.0.0.9:7355"}}}
-	if name, taken := occupant(s, nil, "b-1", "10.0.0.1:7355", ""); !taken || name != "a" {
-		t.Error("the address of a member is free")
-	}
-	if _, taken := occupant(s, reports, "b-1", "10.0.0.1:7355", ""); taken {
-		t.Error("the address that a member has left is taken")
-	}
+	testutil.Eventually(t, "old reports are fresh", everywhere(func(r SeenReport) bool { return time.Since(r.Clock) > reportFresh && r.Age < reportFresh }))
+	all[1].SetHealth(json.RawMessage(`"failing"`))
+	testutil.Eventually(t, "the change has arrived", everywhere(func(r SeenReport) bool { return r.NodeID != all[1].Self().NodeID || string(r.Health) == `"failing"` }))
 }

@@ -33,7 +33,7 @@ func rotateWithout(t *testing.T, all [3]*member) pki.Secret {
 	next := all[0].Secret().Next()
 	var ids []string
 	for _, m := range all {
-		if err := m.stage(next); err != nil {
+		if err := m.trust.Stage(next); err != nil {
 			t.Fatal(err)
 		}
 		ids = append(ids, m.Self().NodeID)
@@ -128,7 +128,7 @@ func TestRecoveryInMidRotationKeepsTheOldSecret(t *testing.T) {
 		refusedWith(t, err, state.CodeNotReady)
 		lost := all[2].restarted()
 		testutil.Eventually(t, "the lost node is barred", func() bool { return lost.FencedOut() != nil })
-		if !slices.Contains(survivor.trust.keyring.Load().Others, old) {
+		if !slices.Contains(survivor.trust.Keyring().Others, old) {
 			t.Error("the old secret is gone")
 		}
 		testutil.Eventually(t, "the operator's word is taken", func() bool { _, err := survivor.RotateSecret(t.Context(), true); return err == nil })
@@ -161,7 +161,7 @@ func TestReplacingConnectionsLetsCallsFinish(t *testing.T) {
 		case err := <-result:
 			t.Fatalf("the call did not arrive: %v", err)
 		}
-		caller.replaceConnections(t.Context())
+		caller.trust.ReplaceConnections(t.Context(), caller.peers())
 		close(proceed)
 		if err := <-result; err != nil {
 			t.Errorf("the running call failed: %v", err)

@@ -121,7 +121,7 @@ func coldMembers(nodes map[string]state.NodeRecord, self, from string, runs map[
 // runs returns the members' incarnations, as far as they have reported them.
 func (n *Node) runs() map[string]string {
 	out := make(map[string]string)
-	for _, r := range n.reports.all() {
+	for _, r := range n.reports.Relayed() {
 		out[r.NodeID] = r.Run.Boot
 	}
 	return out

@@ -24,8 +24,8 @@ const (
 //
 // It works only on the leader, and for one member at a time.
 func (n *Node) WithdrawAndRemove(ctx context.Context, nodeID string) error {
-	n.announceLeaving(nodeID)
-	defer n.announceLeaving("")
+	n.reports.SetLeaving(nodeID)
+	defer n.reports.SetLeaving("")
 	waiting, cancel := context.WithTimeout(ctx, withdrawWithin)
 	defer cancel()
 	for {
@@ -42,13 +42,6 @@ func (n *Node) WithdrawAndRemove(ctx context.Context, nodeID string) error {
 				"%s remains a member: group %s has not removed it in time, and would lose its majority", n.nameOf(nodeID), name)
 		}
 	}
-}
-
-func (n *Node) announceLeaving(nodeID string) {
-	n.reports.mu.Lock()
-	n.reports.own.Leaving = nodeID
-	n.reports.mu.Unlock()
-	n.wake()
 }
 
 // withoutLeaving returns the state that Raft's configurations follow: s without the member that the

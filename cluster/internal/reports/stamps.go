@@ -1,4 +1,4 @@
-package cluster
+package reports
 
 import (
 	"encoding/binary"
@@ -19,10 +19,10 @@ const (
 	maxStampAge = time.Minute
 	// echoWithin is the age up to which the leader must know this node's report. It allows for a
 	// tick, and for a beat in each direction.
-	echoWithin = 3 * reportInterval / 2
+	echoWithin = 3 * Interval / 2
 )
 
-// stamps is the part of a reportTable that concerns stamps.
+// stamps is the part of a Table that concerns stamps.
 type stamps struct {
 	// leader is the node that accepted the last report, which may be this node. It is "" after a
 	// failure, so that the report of a node without TCP ages although its datagrams arrive.
@@ -34,7 +34,7 @@ type stamps struct {
 }
 
 // acceptedBy records the result of a report.
-func (t *reportTable) acceptedBy(leader string) {
+func (t *Table) acceptedBy(leader string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.stamps.leader != leader {
@@ -43,7 +43,7 @@ func (t *reportTable) acceptedBy(leader string) {
 }
 
 // inStep reports whether this node and the leader have the same reports, and stamps keep them fresh.
-func (t *reportTable) inStep(leader string) bool {
+func (t *Table) inStep(leader string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.stamps
@@ -51,7 +51,7 @@ func (t *reportTable) inStep(leader string) bool {
 }
 
 // appendStamps appends the list for a peer.
-func (t *reportTable) appendStamps(b []byte, peer string) []byte {
+func (t *Table) appendStamps(b []byte, peer string) []byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	count, now, self := len(b), t.now(), t.own.NodeID
@@ -69,7 +69,7 @@ func (t *reportTable) appendStamps(b []byte, peer string) []byte {
 }
 
 // cutStamps refreshes the reports that a peer's list names, and returns what follows the list.
-func (t *reportTable) cutStamps(b []byte, peer string) (rest []byte, err error) {
+func (t *Table) cutStamps(b []byte, peer string) (rest []byte, err error) {
 	if len(b) == 0 || len(b) < 1+int(b[0])*stampedSize {
 		return nil, fmt.Errorf("%w: the list of reports is truncated", beat.ErrFormat)
 	}
@@ -90,7 +90,7 @@ func (t *reportTable) cutStamps(b []byte, peer string) (rest []byte, err error) 
 
 // refreshLocked records that a report was still true at some time. Only the leader speaks for other
 // nodes. It returns false if no report has the stamp.
-func (t *reportTable) refreshLocked(peer string, stamp uint32, at time.Duration) bool {
+func (t *Table) refreshLocked(peer string, stamp uint32, at time.Duration) bool {
 	for id, s := range t.seen {
 		switch {
 		case stamp == 0 || s.report.Stamp != stamp || id != peer && peer != t.stamps.leader:
@@ -105,10 +105,15 @@ func (t *reportTable) refreshLocked(peer string, stamp uint32, at time.Duration)
 	return false
 }
 
+// Stamped returns a path for datagrams to a peer on which the stamps travel too.
+func (t *Table) Stamped(datagrams beat.Conn, peer string) beat.Conn {
+	return &stampedConn{Conn: datagrams, reports: t, peer: peer}
+}
+
 // A stampedConn is a path for datagrams that puts the list of stamps before each message.
 type stampedConn struct {
 	beat.Conn
-	reports *reportTable
+	reports *Table
 	peer    string
 
 	mu  sync.Mutex

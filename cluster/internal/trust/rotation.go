@@ -1,4 +1,4 @@
-package cluster
+package trust
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/raftvip/raftvip/cluster/group"
+	"github.com/raftvip/raftvip/cluster/internal/reports"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/transport/pki"
 	"github.com/raftvip/raftvip/internal/transport/port"
@@ -23,32 +25,49 @@ import (
 //
 // Any leader finishes a rotation that has reached the second step.
 
+// Path is where a member takes the next secret.
+const Path = "/peer/stage-secret"
+
 // stageWithin limits how long a member may take to store a new secret.
 const stageWithin = 10 * time.Second
 
-// A stageRequest gives a member the next secret.
-type stageRequest struct {
+// A StageRequest gives a member the next secret.
+type StageRequest struct {
 	Secret string `json:"secret"`
 }
 
-// RotateSecret starts to replace the cluster secret and returns the fingerprint of the new one. If
+// A Rotation replaces the secret of all members. Its progress is in the replicated state and the keyrings.
+type Rotation struct {
+	Trust *Trust
+	// Default is the default group, and Apply commits a command to it.
+	Default *group.Group
+	Apply   func(context.Context, state.Command) error
+	Reports *reports.Table
+	Client  *port.Client
+	// Responding returns the IDs of the other members that reply now.
+	Responding func(context.Context) []string
+	// Believed refuses the request of a process that is fenced out.
+	Believed func(context.Context) error
+}
+
+// Start starts to replace the cluster secret and returns the fingerprint of the new one. If
 // a rotation is in progress, it returns that rotation's fingerprint. It works only on the leader,
 // and every member must respond. forgetLost stops the attempts to inform nodes that a recovery
 // declared lost.
-func (n *Node) RotateSecret(ctx context.Context, forgetLost bool) (fingerprint string, err error) {
-	s := n.State()
+func (r Rotation) Start(ctx context.Context, forgetLost bool) (fingerprint string, err error) {
+	s := r.Default.State()
 	if len(s.Lost) > 0 && !forgetLost {
 		return "", state.Refuse(state.CodeNotReady, "join them again; or, if their data directories are gone for good, use --force",
 			"a recovery declared %s lost; after a rotation those nodes could not learn of the recovery, and could serve the addresses too", lostNames(s))
 	}
 	fingerprint = s.Secret.Fingerprint
 	if !s.Secret.Rotating {
-		if fingerprint, err = n.beginRotation(ctx, s); err != nil {
+		if fingerprint, err = r.beginRotation(ctx, s); err != nil {
 			return "", err
 		}
 	}
 	if len(s.Lost) > 0 {
-		err = n.Apply(ctx, state.Command{ForgetLost: &struct{}{}})
+		err = r.Apply(ctx, state.Command{ForgetLost: &struct{}{}})
 	}
 	return fingerprint, err
 }
@@ -61,29 +80,27 @@ func lostNames(s *state.State) string {
 	return strings.Join(names, ", ")
 }
 
-func (n *Node) beginRotation(ctx context.Context, s *state.State) (fingerprint string, err error) {
-	nodes, err := n.readyToRotate(ctx, s)
+func (r Rotation) beginRotation(ctx context.Context, s *state.State) (fingerprint string, err error) {
+	nodes, err := r.readyToRotate(ctx, s)
 	if err != nil {
 		return "", err
 	}
-	next := n.Secret().Next()
+	next := r.Trust.Keyring().Primary.Next()
 	var staging errgroup.Group
 	for _, node := range s.Nodes {
-		staging.Go(func() error { return n.stageAt(ctx, node, next) })
+		staging.Go(func() error { return r.stageAt(ctx, node, next) })
 	}
 	if err := staging.Wait(); err != nil {
 		return "", err
 	}
-	return next.Fingerprint(), n.Apply(ctx, state.Command{Rotate: &state.RotateCommand{From: s.Secret.Fingerprint, To: next.Fingerprint(), Nodes: nodes}})
+	return next.Fingerprint(), r.Apply(ctx, state.Command{Rotate: &state.RotateCommand{From: s.Secret.Fingerprint, To: next.Fingerprint(), Nodes: nodes}})
 }
 
 // readyToRotate returns the IDs of all members, or refuses if one is down.
-func (n *Node) readyToRotate(ctx context.Context, s *state.State) (ids []string, err error) {
-	hellos := n.helloAll(ctx, anyone, n.helloNode, askTimes)
+func (r Rotation) readyToRotate(ctx context.Context, s *state.State) (ids []string, err error) {
+	responding := r.Responding(ctx)
 	for _, node := range s.SortedNodes() {
-		switch _, answers := hellos[node.ID]; {
-		case node.ID == n.opts.Identity.NodeID:
-		case !answers:
+		if node.ID != r.Trust.opts.Self && !slices.Contains(responding, node.ID) {
 			return nil, state.Refuse(state.CodeNotReady, "start it, or remove it first: raftvip node remove "+node.Name,
 				"%s does not answer, and a new secret would lock it out", node.Name)
 		}
@@ -92,62 +109,53 @@ func (n *Node) readyToRotate(ctx context.Context, s *state.State) (ids []string,
 	return ids, nil
 }
 
-func (n *Node) stageAt(ctx context.Context, node state.NodeRecord, next pki.Secret) (err error) {
+func (r Rotation) stageAt(ctx context.Context, node state.NodeRecord, next pki.Secret) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, stageWithin)
 	defer cancel()
-	if node.ID == n.opts.Identity.NodeID {
-		err = n.stage(next)
+	if node.ID == r.Trust.opts.Self {
+		err = r.Trust.Stage(next)
 	} else {
-		err = n.client.CallNode(ctx, node.ID, node.Address, pathStage, stageRequest{next.Text()}, nil)
+		err = r.Client.CallNode(ctx, node.ID, node.Address, Path, StageRequest{next.Text()}, nil)
 	}
 	if err == nil {
 		return nil
 	}
 	code := state.CodeNotReady
-	if r, ok := errors.AsType[*state.Refusal](err); ok && r.Code == state.CodeNotLeader {
-		code = r.Code // the request is then retried at the next leader
+	if refused, ok := errors.AsType[*state.Refusal](err); ok && refused.Code == state.CodeNotLeader {
+		code = refused.Code // the request is then retried at the next leader
 	}
 	return state.Refuse(code, "the secret has not changed; try again", "%s did not take the new secret: %s", node.Name, err)
 }
 
-func (n *Node) handleStage(ctx context.Context, in stageRequest) (any, error) {
-	if err := n.believed(ctx); err != nil {
+// Handle serves Path.
+func (r Rotation) Handle(ctx context.Context, in StageRequest) (any, error) {
+	if err := r.Believed(ctx); err != nil {
 		return nil, err
 	}
-	if leader, _ := n.group.Leader(); leader != port.PeerFromContext(ctx) {
+	if leader, _ := r.Default.Leader(); leader != port.PeerFromContext(ctx) {
 		return nil, state.Refuse(state.CodeNotLeader, "", "the node follows a different leader")
 	}
 	next, err := pki.ParseSecret(in.Secret)
 	if err != nil {
 		return nil, state.Refuse(state.CodeBadRequest, "", "%s", err)
 	}
-	return nil, n.stage(next)
+	return nil, r.Trust.Stage(next)
 }
 
-func (n *Node) stage(next pki.Secret) error {
-	return n.changeKeyring(func(k pki.Keyring) (pki.Keyring, error) {
-		// A holder of only the previous secret must not plant one that outlives the rotation.
-		if n.trust.acceptsOld() {
-			return k, errors.New("the previous rotation has not finished yet")
-		}
-		return k.Stage(next)
-	})
-}
-
-// retire ends a rotation when no member needs the previous secret. Nodes that a recovery has
+// Retire ends a rotation when no member needs the previous secret. Nodes that a recovery has
 // declared lost meanwhile still need it, to learn that their epoch is over.
-func (n *Node) retire(ctx context.Context, s *state.State) error {
-	if !s.Secret.Rotating || len(s.Lost) > 0 || len(behindSecret(s, n.reports.all())) > 0 {
+func (r Rotation) Retire(ctx context.Context, s *state.State) error {
+	if !s.Secret.Rotating || len(s.Lost) > 0 || len(behindSecret(s, r.Reports.Relayed())) > 0 {
 		return nil
 	}
-	return n.Apply(ctx, state.Command{Retire: &s.Secret.Fingerprint})
+	return r.Apply(ctx, state.Command{Retire: &s.Secret.Fingerprint})
 }
 
 // behindSecret returns the members that have not reported the current rotation step as done. The
 // age of a report does not matter, because no node goes back a step.
-func behindSecret(s *state.State, reports []SeenReport) (names []string) {
+func behindSecret(s *state.State, seen []reports.Seen) (names []string) {
 	for _, node := range s.SortedNodes() {
-		if !slices.ContainsFunc(reports, func(r SeenReport) bool {
+		if !slices.ContainsFunc(seen, func(r reports.Seen) bool {
 			return r.NodeID == node.ID && r.Secret == s.Secret.Fingerprint && (s.Secret.Rotating || !r.OldSecret)
 		}) {
 			names = append(names, node.Name)
@@ -156,11 +164,11 @@ func behindSecret(s *state.State, reports []SeenReport) (names []string) {
 	return names
 }
 
-// RotationWaits describes what the rotation to the given secret is waiting for. It returns "" once
+// Waits describes what the rotation to the given secret is waiting for. It returns "" once
 // no member accepts the previous secret.
-func (n *Node) RotationWaits(fingerprint string) string {
-	s := n.State()
-	switch behind := behindSecret(s, n.reports.all()); {
+func (r Rotation) Waits(fingerprint string) string {
+	s := r.Default.State()
+	switch behind := behindSecret(s, r.Reports.Relayed()); {
 	case s.Secret.Fingerprint != fingerprint:
 		return "this node to learn of the new secret"
 	case len(behind) > 0:
@@ -171,4 +179,15 @@ func (n *Node) RotationWaits(fingerprint string) string {
 		return "the leader"
 	}
 	return ""
+}
+
+// Stage stores the next secret, and accepts it from then on.
+func (t *Trust) Stage(next pki.Secret) error {
+	return t.changeKeyring(func(k pki.Keyring) (pki.Keyring, error) {
+		// A holder of only the previous secret must not plant one that outlives the rotation.
+		if t.AcceptsOld() {
+			return k, errors.New("the previous rotation has not finished yet")
+		}
+		return k.Stage(next)
+	})
 }

@@ -1,4 +1,4 @@
-package cluster
+package reports
 
 import (
 	"hash/crc32"
@@ -11,22 +11,22 @@ import (
 const (
 	// repeatFor is how long every report is sent after a change, so that what other nodes derive from
 	// it settles. resendEvery is how often an unchanged report is sent, for its clock and sync time.
-	repeatFor   = 2 * reportInterval
+	repeatFor   = 2 * Interval
 	resendEvery = time.Minute
 	// clockStep is the jump of the wall clock that counts as a change.
 	clockStep = 100 * time.Millisecond
-	// stampsUpTo is the longest heartbeat timeout at which beats keep the reports fresh.
-	stampsUpTo = time.Second
+	// StampsUpTo is the longest heartbeat timeout at which beats keep the reports fresh.
+	StampsUpTo = time.Second
 )
 
-// A reportPace decides which of this node's reports are sent, and which are left to their stamps.
-type reportPace struct {
+// A pace decides which of this node's reports are sent, and which are left to their stamps.
+type pace struct {
 	last                      Report
 	lastAt, changedAt, sentAt time.Duration
 }
 
 // stamp returns the stamp of a report that is made now.
-func (p *reportPace) stamp(r Report, now time.Duration) uint32 {
+func (p *pace) stamp(r Report, now time.Duration) uint32 {
 	r.Stamp = p.last.Stamp
 	if !sameReport(p.last, r, now-p.lastAt) {
 		r.Stamp, p.changedAt = max(crc32.Update(r.Stamp, crc32.IEEETable, []byte(r.NodeID+r.Run.Boot)), 1), now
@@ -36,7 +36,7 @@ func (p *reportPace) stamp(r Report, now time.Duration) uint32 {
 }
 
 // sends reports whether the last report must be sent. inStep says that stamps can stand in for it.
-func (p *reportPace) sends(now time.Duration, inStep bool) bool {
+func (p *pace) sends(now time.Duration, inStep bool) bool {
 	if !inStep {
 		p.changedAt = now
 	}

@@ -1,4 +1,4 @@
-package cluster
+package pauses
 
 import (
 	"testing"
@@ -25,19 +25,19 @@ func TestAutoHeartbeatSteps(t *testing.T) {
 		"shorter pauses let it fall":   {pauses: []pause{{day, 1500 * ms}, {day, 1500 * ms}, {5 * day, 200 * ms}, {4 * day, 0}}, want: 1200 * ms},
 		"it falls back to the default": {pauses: []pause{{day, 200 * ms}, {day, 200 * ms}, {9 * day, 0}}},
 		"a limit between two steps":    {pauses: []pause{{day, 1500 * ms}, {day, 1500 * ms}}, limit: 1500 * ms, want: 1200 * ms},
-		"a fixed number":               {pauses: []pause{{day, 1500 * ms}, {day, 1500 * ms}}, limit: AutoHeartbeatMin},
+		"a fixed number":               {pauses: []pause{{day, 1500 * ms}, {day, 1500 * ms}}, limit: MinTimeout},
 	} {
 		var a AutoHeartbeat
 		now := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 		if c.limit == 0 {
-			c.limit = AutoHeartbeatMax
+			c.limit = MaxTimeout
 		}
 		for _, p := range c.pauses {
 			now = now.Add(p.after)
 			a = a.paused(Pause{"n", p.length, now}, nil).at(now, c.limit, true)
 		}
-		if a.Floor != c.want || a.check() != nil {
-			t.Errorf("%s: the floor is %v, want %v: %v", name, a.Floor, c.want, a.check())
+		if a.Floor != c.want || a.Check() != nil {
+			t.Errorf("%s: the floor is %v, want %v: %v", name, a.Floor, c.want, a.Check())
 		}
 		if later := a.at(now.Add(30*day), c.limit, false); later.Floor != c.want || later.Longest.Length != 0 {
 			t.Errorf("%s: a month later, with a member down: %+v", name, later)
@@ -48,7 +48,7 @@ func TestAutoHeartbeatSteps(t *testing.T) {
 func TestPauseThatAnotherNodeSawCountsOnce(t *testing.T) {
 	now := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	elsewhere := [][autoSteps]Pause{AutoHeartbeat{}.paused(Pause{"a", time.Second, now}, nil).Recent}
-	for after, want := range map[time.Duration]time.Duration{10 * time.Millisecond: 0, time.Minute: AutoHeartbeatMax} {
+	for after, want := range map[time.Duration]time.Duration{10 * time.Millisecond: 0, time.Minute: MaxTimeout} {
 		if got := (AutoHeartbeat{}).paused(Pause{"b", time.Second, now.Add(after)}, elsewhere).Floor; got != want {
 			t.Errorf("a pause that ends %v later gives the floor %v, want %v", after, got, want)
 		}

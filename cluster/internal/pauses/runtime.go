@@ -1,10 +1,11 @@
-package cluster
+package pauses
 
 import (
 	"context"
 	"sync"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -12,13 +13,16 @@ import (
 // the time in which it runs, and a pause is time that is missing from that count.
 
 const (
-	pathRunTime = "/peer/run-time"
+	// Path is where a member asks for this node's run time.
+	Path = "/peer/run-time"
 	// stalledAfter is by how much a process must be late to count as paused. It is woken after wakeAfter.
 	stalledAfter, wakeAfter = 125 * time.Millisecond, 50 * time.Millisecond
 	// rereadEvery keeps the drift between two clocks far below a pause.
 	rereadEvery = time.Minute
 	// A member is asked readTries times, because connections recover later than heartbeats.
 	readTries, readRetry = 4, 200 * time.Millisecond
+	// readWithin limits one such call.
+	readWithin = 500 * time.Millisecond
 )
 
 // A runTime counts the time in which this process has run. A pause either stops the clock or makes the
@@ -49,7 +53,7 @@ func (r *runTime) woken() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.advance()
-	if r.ranAt-r.heardAt > AutoHeartbeatMax {
+	if r.ranAt-r.heardAt > MaxTimeout {
 		r.pace = 0
 		return
 	}
@@ -71,8 +75,8 @@ func (r *runTime) read() time.Duration {
 	return r.ranAt - r.stalled
 }
 
-// A runTimeRequest asks a member for its reading.
-type runTimeRequest struct {
+// A Request asks a member for its reading.
+type Request struct {
 	// Silent means that the member was silent. If its clock stood still, its readings of the others are void.
 	Silent bool `json:"silent,omitempty"`
 }
@@ -91,39 +95,39 @@ func (r reading) confirms(p Pause, earlier reading) bool {
 	return r.Boot == earlier.Boot && stoodStill >= p.Length/2
 }
 
-func (n *Node) handleRunTime(_ context.Context, in runTimeRequest) (any, error) {
+// Handle serves Path.
+func (w *Watch) Handle(_ context.Context, in Request) (any, error) {
 	if in.Silent {
-		wait.Notify(n.pauses.reread)
+		wait.Notify(w.reread)
 	}
-	return reading{Boot: n.holders.Run.Boot, Ran: n.pauses.own.read()}, nil
+	return reading{Boot: w.opts.Boot(), Ran: w.own.read()}, nil
 }
 
-// keepConfirmingPauses reads the members' run times, and passes on the silences that were pauses.
-func (n *Node) keepConfirmingPauses(ctx context.Context) {
-	defer n.pauses.own.timer.Stop()
-	if n.opts.AutoHeartbeat == nil {
+// Run reads the members' run times, and passes on the silences that were pauses.
+func (w *Watch) Run(ctx context.Context) {
+	defer w.own.timer.Stop()
+	defer w.opts.Client.Close()
+	if w.opts.Limit == nil {
 		return
 	}
-	n.pauses.client = n.port.Client()
-	defer n.pauses.client.Close()
-	for members, changed := 0, n.Changed(); ; {
+	for members, changed := 0, w.opts.Changed(); ; {
 		select {
-		case <-n.pauses.reread:
+		case <-w.reread:
 		case <-changed: // a node that joins has heartbeats before it knows the members
-			changed = n.Changed()
-			if len(n.LastKnownState().Nodes) == members {
+			changed = w.opts.Changed()
+			if len(w.opts.Members()) == members {
 				continue
 			}
 		case <-time.After(wait.UntilAligned(rereadEvery)):
 		case <-ctx.Done():
 			return
 		}
-		nodes := n.LastKnownState().Nodes
+		nodes := w.opts.Members()
 		members = len(nodes)
 		var asking sync.WaitGroup
 		for id, node := range nodes {
-			if silence, heard := n.pauses.takeSilence(id); heard && !node.Witness {
-				asking.Go(func() { n.confirmPause(ctx, id, node.Address, silence) })
+			if silence, heard := w.takeSilence(id); heard && !node.Witness {
+				asking.Go(func() { w.confirmPause(ctx, node, silence) })
 			}
 		}
 		asking.Wait()
@@ -131,30 +135,30 @@ func (n *Node) keepConfirmingPauses(ctx context.Context) {
 }
 
 // confirmPause renews the reading of a member. silence may be zero.
-func (n *Node) confirmPause(ctx context.Context, id, address string, silence Pause) {
+func (w *Watch) confirmPause(ctx context.Context, node state.NodeRecord, silence Pause) {
 	var best reading
 	for try := 0; try < readTries; try++ {
-		r, err := n.readRunTime(ctx, id, address, runTimeRequest{Silent: silence.Length > 0})
+		r, err := w.readRunTime(ctx, node, Request{Silent: silence.Length > 0})
 		if err == nil {
 			best = r
 		} else {
-			n.log.Debug("cannot ask a member whether it has paused", "member", n.nameOf(id), "error", err)
+			w.opts.Log.Debug("cannot ask a member whether it has paused", "member", node.Name, "error", err)
 		}
 		exact := err == nil && r.received-r.sent < wakeAfter
 		if exact || wait.Sleep(ctx, readRetry) != nil {
 			break
 		}
 	}
-	if best.Boot != "" && n.pauses.judge(id, silence, best) {
-		n.wake()
+	if best.Boot != "" && w.judge(node.ID, silence, best) {
+		w.opts.Confirmed()
 	}
 }
 
-func (n *Node) readRunTime(ctx context.Context, id, address string, in runTimeRequest) (r reading, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout/4)
+func (w *Watch) readRunTime(ctx context.Context, node state.NodeRecord, in Request) (r reading, err error) {
+	ctx, cancel := context.WithTimeout(ctx, readWithin)
 	defer cancel()
-	r.sent = n.pauses.own.now()
-	err = n.pauses.client.CallNode(ctx, id, address, pathRunTime, in, &r)
-	r.received = n.pauses.own.now()
+	r.sent = w.own.now()
+	err = w.opts.Client.CallNode(ctx, node.ID, node.Address, Path, in, &r)
+	r.received = w.own.now()
 	return r, err
 }

@@ -1,4 +1,4 @@
-package cluster
+package pauses
 
 import (
 	"encoding/json"
@@ -7,13 +7,15 @@ import (
 )
 
 const (
-	// AutoHeartbeatMin is where "heartbeat_timeout auto" starts. It doubles in autoSteps steps up to
-	// AutoHeartbeatMax, at which a failover is about as slow as keepalived's.
-	AutoHeartbeatMin = 300 * time.Millisecond
-	AutoHeartbeatMax = AutoHeartbeatMin << autoSteps
-	autoSteps        = 3
+	// MinTimeout is where "heartbeat_timeout auto" starts. It doubles in autoSteps steps up to
+	// MaxTimeout, at which a failover is about as slow as keepalived's.
+	MinTimeout = 300 * time.Millisecond
+	MaxTimeout = MinTimeout << autoSteps
+	autoSteps  = 3
 	// pauseMemory is how long a pause counts. It spans a weekly backup.
 	pauseMemory = 8 * 24 * time.Hour
+	// maxID limits the ID of a node.
+	maxID = 128
 )
 
 // A Pause is a time in which a member's heartbeats or replies were overdue, because its process or
@@ -48,7 +50,7 @@ type AutoHeartbeat struct {
 // paused returns the state after a pause. elsewhere are the Recent pauses of other nodes, by this
 // node's clock: a paused machine may not see its own pause, and the owner changes with each one.
 func (a AutoHeartbeat) paused(p Pause, elsewhere [][autoSteps]Pause) AutoHeartbeat {
-	if p.Length <= AutoHeartbeatMin/2 || p.Length > AutoHeartbeatMax { // harmless, or the failover was right
+	if p.Length <= MinTimeout/2 || p.Length > MaxTimeout { // harmless, or the failover was right
 		return a
 	}
 	if p.Length >= a.Longest.Length {
@@ -56,7 +58,7 @@ func (a AutoHeartbeat) paused(p Pause, elsewhere [][autoSteps]Pause) AutoHeartbe
 	}
 	all := append(elsewhere, a.Recent)
 	for i := range autoSteps {
-		step := AutoHeartbeatMin << (i + 1)
+		step := MinTimeout << (i + 1)
 		if 2*p.Length <= step/2 {
 			break // the step below is enough
 		}
@@ -81,17 +83,17 @@ func (a AutoHeartbeat) at(now time.Time, limit time.Duration, allRespond bool) A
 	if a.Floor > 0 && now.After(a.Falls) && allRespond {
 		a.Floor, a.Falls = a.Floor/2, now.Add(pauseMemory)
 	}
-	for a.Floor > max(limit, AutoHeartbeatMin) {
+	for a.Floor > max(limit, MinTimeout) {
 		a.Floor /= 2
 	}
-	if a.Floor <= AutoHeartbeatMin {
+	if a.Floor <= MinTimeout {
 		a.Floor, a.Cause, a.Falls = 0, Pause{}, time.Time{}
 	}
 	if !a.Longest.countsAt(now) {
 		a.Longest = Pause{}
 	}
 	for i, p := range a.Recent {
-		if !p.countsAt(now) || limit <= AutoHeartbeatMin {
+		if !p.countsAt(now) || limit <= MinTimeout {
 			a.Recent[i] = Pause{}
 		} else if p.Length > a.Longest.Length {
 			a.Longest = p
@@ -100,14 +102,14 @@ func (a AutoHeartbeat) at(now time.Time, limit time.Duration, allRespond bool) A
 	return a
 }
 
-// check validates a value from the network or the disk.
-func (a AutoHeartbeat) check() error {
+// Check validates a value from the network or the disk.
+func (a AutoHeartbeat) Check() error {
 	for _, p := range append(a.Recent[:], a.Cause, a.Longest) {
-		if len(p.Node) > maxID || p.Length < 0 || p.Length > AutoHeartbeatMax {
+		if len(p.Node) > maxID || p.Length < 0 || p.Length > MaxTimeout {
 			return errors.New("a pause is out of range")
 		}
 	}
-	if a.Floor < 0 || a.Floor > AutoHeartbeatMax || a.Limit < 0 {
+	if a.Floor < 0 || a.Floor > MaxTimeout || a.Limit < 0 {
 		return errors.New("the automatic heartbeat timeout is out of range")
 	}
 	_, err := json.Marshal(a) // Go can parse times that it cannot encode

@@ -1,4 +1,4 @@
-package cluster
+package pauses
 
 import (
 	"testing"
@@ -16,15 +16,15 @@ func TestPauseIsConfirmedInEitherOrderOfReadingAndHeartbeat(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			now, stalled := time.Minute, time.Duration(0)
-			w := pauseWatch{peers: make(map[string]*heardPeer), own: runTime{now: func() time.Duration { return now }}}
+			w := Watch{peers: make(map[string]*heardPeer), own: runTime{now: func() time.Duration { return now }}}
 			read := func() bool {
 				silence, _ := w.takeSilence("n2")
 				return w.judge("n2", silence, reading{Boot: "boot", Ran: now - stalled, sent: now, received: now})
 			}
-			w.met("n2", "boot")
+			w.Met("n2", "boot")
 			for range 10 {
 				now += pace
-				w.heard("n2", "n1", "n1", now, pace)
+				w.record("n2", "n1", "n1", now, pace)
 			}
 			read()
 
@@ -34,7 +34,7 @@ func TestPauseIsConfirmedInEitherOrderOfReadingAndHeartbeat(t *testing.T) {
 			if c.readingFirst {
 				read()
 			}
-			w.heard("n2", "n1", "n1", now, pace)
+			w.record("n2", "n1", "n1", now, pace)
 			if got := read(); got != c.paused {
 				t.Errorf("the silence counts as a pause: %t, want %t", got, c.paused)
 			}

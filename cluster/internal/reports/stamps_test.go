@@ -1,4 +1,4 @@
-package cluster
+package reports
 
 import (
 	"bytes"
@@ -8,46 +8,45 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/store"
-	"github.com/raftvip/raftvip/internal/testutil"
 	"github.com/raftvip/raftvip/internal/transport/beat"
 )
 
 // stampedTable is the table of self at one minute. Node a leads. The reports of a, b and c have the
 // stamps 1, 2 and 3, and the given age.
-func stampedTable(self string, age time.Duration) *reportTable {
-	table := newReportTable(func() time.Duration { return time.Minute })
+func stampedTable(self string, age time.Duration) *Table {
+	table := newTable(func() time.Duration { return time.Minute })
 	table.own.NodeID = self
 	table.acceptedBy("a")
 	for i, id := range []string{"a", "b", "c"} {
-		table.put(SeenReport{Report: Report{NodeID: id, Stamp: uint32(i + 1)}, Age: age})
+		table.Put(Seen{Report: Report{NodeID: id, Stamp: uint32(i + 1)}, Age: age})
 	}
 	return table
 }
 
 func TestUnchangedStampKeepsAReportFresh(t *testing.T) {
-	unchanged := func(*reportTable) {}
+	unchanged := func(*Table) {}
 	for name, tt := range map[string]struct {
 		from, to string
-		sender   func(*reportTable)
+		sender   func(*Table)
 		fresh    string
 		inStep   bool
 	}{
 		"the leader speaks for all":  {"a", "b", unchanged, "ac", true},
 		"a follower for itself":      {"b", "a", unchanged, "b", false},
 		"only to its leader":         {"b", "c", unchanged, "", false},
-		"not after a failed report":  {"b", "a", func(s *reportTable) { s.acceptedBy("") }, "", false},
-		"a deposed leader":           {"c", "b", func(s *reportTable) { s.acceptedBy("c") }, "c", false},
-		"a report has changed":       {"a", "b", func(s *reportTable) { s.put(SeenReport{Report: Report{NodeID: "c", Stamp: 9}}) }, "a", false},
-		"an older version":           {"a", "b", func(s *reportTable) { s.put(SeenReport{Report: Report{NodeID: "c"}}) }, "a", false},
-		"a dead node stays dead":     {"a", "b", func(s *reportTable) { s.seen["c"] = seenAt{s.seen["c"].report, time.Second} }, "a", true},
-		"the leader does not hear b": {"a", "b", func(s *reportTable) { s.seen["b"] = seenAt{s.seen["b"].report, time.Second} }, "ac", false},
+		"not after a failed report":  {"b", "a", func(s *Table) { s.acceptedBy("") }, "", false},
+		"a deposed leader":           {"c", "b", func(s *Table) { s.acceptedBy("c") }, "c", false},
+		"a report has changed":       {"a", "b", func(s *Table) { s.Put(Seen{Report: Report{NodeID: "c", Stamp: 9}}) }, "a", false},
+		"an older version":           {"a", "b", func(s *Table) { s.Put(Seen{Report: Report{NodeID: "c"}}) }, "a", false},
+		"a dead node stays dead":     {"a", "b", func(s *Table) { s.seen["c"] = seenAt{s.seen["c"].report, time.Second} }, "a", true},
+		"the leader does not hear b": {"a", "b", func(s *Table) { s.seen["b"] = seenAt{s.seen["b"].report, time.Second} }, "ac", false},
 	} {
-		from, to := stampedTable(tt.from, 0), stampedTable(tt.to, reportFresh)
+		from, to := stampedTable(tt.from, 0), stampedTable(tt.to, Fresh)
 		tt.sender(from)
 		rest, err := to.cutStamps(append(from.appendStamps(nil, tt.to), "beat"...), tt.from)
 		fresh := ""
-		for _, r := range to.all() {
-			if r.Age < reportFresh {
+		for _, r := range to.Relayed() {
+			if r.Age < Fresh {
 				fresh += r.NodeID
 			}
 		}
@@ -62,11 +61,11 @@ func FuzzStamps(f *testing.F) {
 	f.Add([]byte{2, 0, 0, 0, 1, 0, 0})
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		table := stampedTable("b", reportFresh)
+		table := stampedTable("b", Fresh)
 		if rest, err := table.cutStamps(b, "c"); err != nil && !errors.Is(err, beat.ErrFormat) || !bytes.HasSuffix(b, rest) {
 			t.Errorf("rest %x, error %v", rest, err)
 		}
-		if age := table.all()[0].Age; age != reportFresh {
+		if age := table.Relayed()[0].Age; age != Fresh {
 			t.Errorf("c has changed the age of the leader's report to %v", age)
 		}
 	})
@@ -88,39 +87,16 @@ func TestReportIsSentOnlyWhenItChanges(t *testing.T) {
 		"another fast sync":  {after: 10 * time.Second, change: func(r *Report) { r.Disk.Sync *= 2 }},
 		"a slow sync":        {after: 10 * time.Second, change: func(r *Report) { r.Disk.Sync = store.SlowSync }, sends: true},
 	} {
-		var pace reportPace
+		var p pace
 		r := Report{NodeID: "a", Clock: time.Now(), Disk: store.DiskHealth{Sync: time.Millisecond}}
-		first := pace.stamp(r, time.Hour)
-		pace.sends(time.Hour, true)
+		first := p.stamp(r, time.Hour)
+		p.sends(time.Hour, true)
 		if r.Clock = r.Clock.Add(tt.after); tt.change != nil {
 			tt.change(&r)
 		}
-		restamped := pace.stamp(r, time.Hour+tt.after) != first
-		if sends := pace.sends(time.Hour+tt.after, !tt.outOfStep); sends != tt.sends || restamped != (tt.sends && tt.change != nil) {
+		restamped := p.stamp(r, time.Hour+tt.after) != first
+		if sends := p.sends(time.Hour+tt.after, !tt.outOfStep); sends != tt.sends || restamped != (tt.sends && tt.change != nil) {
 			t.Errorf("%s: sent %t, new stamp %t", name, sends, restamped)
 		}
 	}
-}
-
-// Idle nodes stop sending their reports, which stay fresh on all nodes. A change still arrives.
-func TestIdleReportsTravelAsStamps(t *testing.T) {
-	inRealTime(t)
-	nodes, _ := threeNodes(t)
-	all := nodes[:]
-	lengthen(t, all, stampsUpTo)
-	everywhere := func(ok func(SeenReport) bool) func() bool {
-		return func() bool {
-			for _, m := range all {
-				for _, r := range m.Reports() {
-					if r.NodeID != m.Self().NodeID && !ok(r) {
-						return false
-					}
-				}
-			}
-			return len(all[0].Reports()) == len(all)
-		}
-	}
-	testutil.Eventually(t, "old reports are fresh", everywhere(func(r SeenReport) bool { return time.Since(r.Clock) > reportFresh && r.Age < reportFresh }))
-	all[1].SetHealth(json.RawMessage(`"failing"`))
-	testutil.Eventually(t, "the change has arrived", everywhere(func(r SeenReport) bool { return r.NodeID != all[1].Self().NodeID || string(r.Health) == `"failing"` }))
 }
