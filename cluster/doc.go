@@ -9,7 +9,11 @@
 // then opens with [store.OpenDataDir] and [OpenNode]. The page docs/dev/embedding.md has a whole program
 // that connects a lease to a vip.Gate.
 //
-// The subpackages state, store, group, lease and backup have what such a program needs. The
-// subpackages beat, port, identity and raftlog are parts of a node, and are not meant for other
-// programs. Wherever these packages take a logger, nil discards the messages.
+// The subpackages state, store, group, lease and backup have what such a program needs.
+// Wherever these packages take a logger, nil discards the messages.
+//
+// The stable names are those that docs/dev/embedding.md and the examples show or need: [Listen],
+// [OpenNode], [Node.Run], [Node.Apply], [Node.State], [Node.Changed], [Node.Group], and [Options] with
+// DataDir, Identity, Listen, Listener, Advertise, Heartbeat, Sink and Lateness. All other names may change
+// in any release.
 package cluster

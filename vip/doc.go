@@ -13,4 +13,10 @@
 //
 // Instants are durations since boot on CLOCK_BOOTTIME. Package viptest has a fake [Host], Guard and
 // [Announcer] for tests. DESIGN.md explains the invariants.
+//
+// The stable names are those that docs/dev/embedding.md and the examples show: [OpenHost], [NewAnnouncer],
+// [NewGate], [Gate] with Open, Renew, Shut, Term and Lease, [NewKeeper], [KeeperConfig] with Host,
+// Announcer, Guard and Now, [Keeper] with Run and Hold, [Holding] with Set, Changed, Status and Release,
+// the Addresses of that status and their method Up, [Wanted] with Own, Term and Addresses, and [Address]
+// with Prefix and Link. All other names may change in any release.
 package vip

@@ -12,4 +12,12 @@
 // advertise; that node is "entitled". The other cluster members are its "fellows". The Machine
 // decides whether the entitled node is master among the routers outside the cluster. See
 // [Machine.BecomeOwner].
+//
+// The stable names are those that docs/dev/embedding.md and the examples show: [NewMachine],
+// [MachineConfig] with Version, Priority, Interval and Source, [Machine] with Startup, Deadline, Expire,
+// Receive and State, [Action], [SendAdvertisement] with Priority, the types [BecomeMaster], [BecomeBackup]
+// and [Announce], [Advertisement] with Append, Version, VRID, Priority, Interval and Addresses, [Expect]
+// with Check, Version, VRID, Interval and Addresses, [AddressList.Addresses], [Datagram] with Payload,
+// Source, Destination and TTL, [V3], [Group4] and [ChecksumPseudoHeader]. All other names may change in any
+// release.
 package vrrpcompat

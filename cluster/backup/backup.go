@@ -1,5 +1,8 @@
 // Package backup reads and writes backup files. A backup holds everything needed to recover a
 // cluster: its replicated state, and the history and terms of its ownership groups.
+//
+// No name of this package is stable, because neither docs/dev/embedding.md nor an example shows one. All
+// may change in any release.
 package backup
 
 import (

@@ -9,4 +9,7 @@
 // because L is shorter than P by more than the clock rates can differ. While a majority is under
 // such a promise, no other node can win an election: it would need the vote of at least one of
 // them. cluster/DESIGN.md has the full argument.
+//
+// No name of this package is stable, because neither docs/dev/embedding.md nor an example shows one. All
+// may change in any release.
 package lease

@@ -11,4 +11,8 @@
 // "silent" or "shut": it is still configured, but the kernel drops its packets.
 //
 // DESIGN.md gives the reasons for the design and lists what the guard does not cover.
+//
+// The stable names are those that docs/dev/embedding.md and the examples show: [Open], [Options.Kind],
+// [BPF], [Guard] with Arm, Disarm, SetDeadline, Settle, Lateness and Close, and [Numbers] with Take and
+// Return. All other names may change in any release.
 package guard

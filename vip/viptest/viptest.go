@@ -1,6 +1,9 @@
 // Package viptest provides fakes for package vip: a Host, a Guard, an Announcer and a TrafficWatcher. The
 // first three write to one Trace, so that a test can check the order of events. All work under
 // testing/synctest.
+//
+// The stable names are those that docs/dev/embedding.md and the examples show: [NewHost], [Host.Has], and
+// the types [Guard] and [Announcer]. All other names may change in any release.
 package viptest
 
 import (

@@ -10,4 +10,7 @@
 //     interface comes back, and reports its status.
 //
 // Everything works in the network namespace of the process.
+//
+// No name of this package is stable, because neither docs/dev/embedding.md nor an example shows one. All
+// may change in any release.
 package vrrpnet
