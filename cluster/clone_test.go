@@ -65,7 +65,7 @@ func TestClonedNodeIsDetectedByAllMembers(t *testing.T) {
 				testutil.Eventually(t, m.Self().Name+" knows of two holders", func() bool { return kindOf(m, id) == identity.FindingCloned })
 			}
 			for _, m := range []*member{original, clone} {
-				testutil.Eventually(t, "a holder is barred and has no lease", func() bool {
+				testutil.Eventually(t, "a holder is fenced out and has no lease", func() bool {
 					s := m.Group(state.DefaultGroup).Status()
 					bound := m.group.PromiseRemaining("anyone") > 0 // its lock comes before the sink's
 					return m.FencedOut() != nil && !s.Leading && m.sink.until.Load() == 0 && bound
@@ -152,14 +152,14 @@ func TestUnresponsiveMemberDoesNotDelayFencing(t *testing.T) {
 		m, _ := startFirst(t, &token)
 		testutil.Eventually(t, "founded", func() bool { return m.State().Founded() })
 		m.stop() // its own loop
-		barred := func() bool { return m.group.FencedOut() != "" }
+		fencedOut := func() bool { return m.group.FencedOut() != "" }
 		m.meanwhile(make(map[identity.Finding]bool), func() {
 			m.holders.Met(m.Self().NodeID, identity.Incarnation{Boot: identity.NewBoot()}, boottime.Now(), "")
-			for end := time.Now().Add(20 * time.Second); !barred() && time.Now().Before(end); {
+			for end := time.Now().Add(20 * time.Second); !fencedOut() && time.Now().Before(end); {
 				time.Sleep(time.Millisecond)
 			}
-			if !barred() {
-				t.Error("not barred while a member is waited for")
+			if !fencedOut() {
+				t.Error("not fenced out while a member is waited for")
 			}
 		})
 	})

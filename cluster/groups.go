@@ -35,9 +35,9 @@ type ownership struct {
 
 // A groupSet holds the ownership groups on this node, without the default group.
 type groupSet struct {
-	stores *store.Groups
-	heirs  sync.Map               // IDs of new groups that this node should lead first; see noteHeirs
-	fault  atomic.Pointer[string] // why a group does not run; nil or "" if all do
+	stores   *store.Groups
+	firstLed sync.Map               // IDs of new groups that this node should lead first; see noteFirstLed
+	fault    atomic.Pointer[string] // why a group does not run; nil or "" if all do
 
 	mu   sync.Mutex
 	byID map[string]*ownership
@@ -186,7 +186,7 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 		// A process that has just started may be the result of a recovery. It must wait for the
 		// leases of the lost nodes, even in a group that it bootstraps only now.
 		parts.Begun = boottime.Now() >= n.start.promiseEnd
-		_, parts.FirstLeader = n.groups.heirs.Load(r.ID)
+		_, parts.FirstLeader = n.groups.firstLed.Load(r.ID)
 	}
 	g, err := group.Open(parts)
 	if err != nil {
@@ -210,13 +210,13 @@ func (n *Node) openOwnership(r state.GroupRecord) error {
 	return nil
 }
 
-// noteHeirs records the groups, not yet open, of which this node is the preferred first leader. The
+// noteFirstLed records the groups, not yet open, of which this node is the preferred first leader. The
 // state shows where their addresses come from only until reportFreed, which may finish before the
 // group is open.
-func (n *Node) noteHeirs(s *state.State) {
+func (n *Node) noteFirstLed(s *state.State) {
 	for id, r := range s.Groups {
 		if n.Group(id) == nil && n.gives(s, r) {
-			n.groups.heirs.Store(id, true)
+			n.groups.firstLed.Store(id, true)
 		}
 	}
 }
@@ -282,7 +282,7 @@ func (n *Node) keepGroups(ctx context.Context) error {
 	for {
 		changed := n.Changed()
 		s := n.State()
-		n.noteHeirs(s)
+		n.noteFirstLed(s)
 		fault := ""
 		for _, id := range slices.Sorted(maps.Keys(s.Groups)) {
 			if n.Group(id) != nil {
@@ -313,7 +313,7 @@ func (n *Node) keepGroups(ctx context.Context) error {
 					n.log.Debug("cannot close a group that never ran", "ownership", o.record.Name, "error", err)
 				}
 				n.groups.remove(id)
-				n.groups.heirs.Delete(id)
+				n.groups.firstLed.Delete(id)
 				if err := n.groups.stores.Drop(id, s.Version); err != nil {
 					n.log.Error("cannot remove the files of an ended group", "ownership", o.record.Name, "error", err)
 				}
@@ -349,7 +349,7 @@ func (n *Node) reconcileGroups(ctx context.Context) error {
 	if !s.Founded() {
 		return nil
 	}
-	n.noteHeirs(s)
+	n.noteFirstLed(s)
 	reports := make(map[string]SeenReport)
 	for _, r := range n.reports.Relayed() {
 		reports[r.NodeID] = r
@@ -397,8 +397,8 @@ func (n *Node) reportFreed(ctx context.Context, g *group.Group, s *state.State, 
 		return nil // retried in a later round
 	}
 	// This node's kernel says nothing about another node that may lead by now.
-	standing := g.Status()
-	if !standing.Leading || n.pairFacts(g, s, nil).peerMayStandIn(g.Configuration()) {
+	status := g.Status()
+	if !status.Leading || n.pairFacts(g, s, nil).peerMayStandIn(g.Configuration()) {
 		return nil
 	}
 	free := state.FreeCommand{Group: g.Name(), Version: version}
@@ -411,7 +411,7 @@ func (n *Node) reportFreed(ctx context.Context, g *group.Group, s *state.State, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return notStale(n.client.CallNode(ctx, leader, address, pathFree, freed{FreeCommand: free, Term: standing.Term}, nil))
+	return notStale(n.client.CallNode(ctx, leader, address, pathFree, freed{FreeCommand: free, Term: status.Term}, nil))
 }
 
 // notStale drops the refusals that mean that the report is no longer needed.
@@ -444,7 +444,7 @@ func (n *Node) handleFree(ctx context.Context, f freed) (any, error) {
 	if g == nil || f.Group == state.DefaultGroup {
 		return nil, state.Refuse(state.CodeNotFound, "", "no group %.64q runs here", f.Group)
 	}
-	if !g.Follows(f.Term, speakerFrom(ctx).Key()) {
+	if !g.Follows(f.Term, senderFrom(ctx).Key()) {
 		return nil, state.Refuse(state.CodeNotLeader, "", "this node does not follow node %s in term %d of group %s", peer, f.Term, f.Group)
 	}
 	return nil, n.Apply(ctx, state.Command{Free: &f.FreeCommand})

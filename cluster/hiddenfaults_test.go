@@ -115,10 +115,10 @@ func TestReportsDoNotWaitForTheDisk(t *testing.T) {
 	testutil.Eventually(t, "founded", func() bool { return m.State().Founded() })
 	m.persisted.mu.Lock() // as during a write
 	defer m.persisted.mu.Unlock()
-	for _, hint := range []string{"1", "2"} {
-		m.SetHealth([]byte(hint))
+	for _, health := range []string{"1", "2"} {
+		m.SetHealth([]byte(health))
 		testutil.Eventually(t, "a report", func() bool {
-			return slices.ContainsFunc(m.reports.Relayed(), func(r SeenReport) bool { return string(r.Health) == hint })
+			return slices.ContainsFunc(m.reports.Relayed(), func(r SeenReport) bool { return string(r.Health) == health })
 		})
 	}
 }

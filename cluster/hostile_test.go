@@ -209,7 +209,7 @@ func TestHostileMemberIsContained(t *testing.T) {
 		if leader == other {
 			break // it speaks for itself
 		}
-		for _, path := range []string{pathRelease, pathRebind, pathPrepare} {
+		for _, path := range []string{pathRelease, pathRenewal, pathPrepare} {
 			err := a.client.Call(context.Background(), victim.Advertise(), path, r, nil)
 			refusedWith(t, err, state.CodeNotLeader)
 		}
@@ -272,10 +272,10 @@ func TestAnotherNodeAtTheDialledAddressIsRefused(t *testing.T) {
 			r := group.Release{Group: state.DefaultGroup, Term: g.Status().Term, From: leader.Self().NodeID}
 			for i, m := range others {
 				id, at := m.Self().NodeID, m.Advertise()
-				if calls.CallRebind(context.Background(), id, at, r) != nil || g.Warm(id, at) != nil {
+				if calls.CallRenewal(context.Background(), id, at, r) != nil || g.Warm(id, at) != nil {
 					return false // the leader has changed, or one does not know it yet
 				}
-				if err := calls.CallRebind(context.Background(), nobody, at, r); err == nil {
+				if err := calls.CallRenewal(context.Background(), nobody, at, r); err == nil {
 					t.Errorf("%s has promised for %s", id, nobody)
 				}
 				if err := g.Warm(nobody, at); err == nil {

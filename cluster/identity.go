@@ -52,10 +52,10 @@ type findingWatch struct {
 	// changed is signalled when knowledge about identities changes, and urgent when that may be a
 	// finding that needs immediate action.
 	changed, urgent chan struct{}
-	// backSince is when this node was first found rolled back, or 0. voided is set once its data
+	// backSince is when this node was first found rolled back, or 0. marked is set once its data
 	// directory records that. Only keepIdentities uses them.
 	backSince time.Duration
-	voided    bool
+	marked    bool
 }
 
 // note returns this node's incarnationsNote.
@@ -146,7 +146,7 @@ func (n *Node) keepIdentities(ctx context.Context) {
 			n.port.Book.Settle(id, node.Address)
 		}
 		var again <-chan time.Time
-		if tries > 0 || n.findings.backSince > 0 && !n.findings.voided {
+		if tries > 0 || n.findings.backSince > 0 && !n.findings.marked {
 			tries = max(tries-1, 0)
 			again = time.After(probeEvery)
 		}
@@ -236,14 +236,14 @@ func (n *Node) voidIfBack(f identity.Finding) {
 	if n.findings.backSince == 0 {
 		n.findings.backSince = now
 	}
-	if now-n.findings.backSince < backFor || n.findings.voided {
+	if now-n.findings.backSince < backFor || n.findings.marked {
 		return
 	}
 	if err := n.opts.DataDir.MarkRolledBack(f); err != nil {
 		n.log.Error("cannot write the data directory", "error", err)
 		return
 	}
-	n.findings.voided = true
+	n.findings.marked = true
 }
 
 func (n *Node) nameOf(id string) string {
@@ -351,7 +351,7 @@ func (n *Node) handleHolders(ctx context.Context, in incarnationsNote) (any, err
 		return nil, state.Refuse(state.CodeNotMember, "", "this node is not a member")
 	}
 	n.learn(in)
-	from := speakerFrom(ctx)
+	from := senderFrom(ctx)
 	if n.believed(ctx) == nil {
 		n.said(from.ID, in.Address)
 		n.compareGroups(from, in.States)
@@ -370,8 +370,8 @@ func (n *Node) believed(ctx context.Context) error {
 	return nil
 }
 
-// speakerFrom returns the sender of a node API request.
-func speakerFrom(ctx context.Context) group.Sender {
+// senderFrom returns the sender of a node API request.
+func senderFrom(ctx context.Context) group.Sender {
 	return group.Sender{ID: port.PeerFromContext(ctx), Boot: port.BootFromContext(ctx)}
 }
 

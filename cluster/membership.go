@@ -329,14 +329,14 @@ type leadership struct {
 
 // ledFor returns a lower bound on how long this node has led in its current term, or 0 if it does not lead.
 func (n *Node) ledFor() time.Duration {
-	standing := n.group.Status()
-	if !standing.Leading {
+	status := n.group.Status()
+	if !status.Leading {
 		return 0
 	}
 	n.led.mu.Lock()
 	defer n.led.mu.Unlock()
-	if n.led.term != standing.Term {
-		n.led.term, n.led.since = standing.Term, boottime.Now()
+	if n.led.term != status.Term {
+		n.led.term, n.led.since = status.Term, boottime.Now()
 	}
 	return max(boottime.Now()-n.led.since, time.Nanosecond)
 }

@@ -18,7 +18,7 @@ const (
 	pathRelease = "/peer/release"
 	// pathReleases takes the releases of several groups.
 	pathReleases = "/peer/releases"
-	pathRebind   = "/peer/rebind"
+	pathRenewal  = "/peer/rebind"
 	pathHolders  = "/peer/holders"
 	pathFree     = "/peer/free"
 	pathPair     = "/peer/pair"
@@ -124,6 +124,6 @@ func (m memberCalls) CallGiveUp(ctx context.Context, id, address string, r group
 	return m.releases.call(ctx, id, address, r)
 }
 
-func (m memberCalls) CallRebind(ctx context.Context, id, address string, r group.Release) error {
-	return m.client.CallNode(ctx, id, address, pathRebind, r, nil)
+func (m memberCalls) CallRenewal(ctx context.Context, id, address string, r group.Release) error {
+	return m.client.CallNode(ctx, id, address, pathRenewal, r, nil)
 }

@@ -77,7 +77,7 @@ func FuzzMember(f *testing.F) {
 	f.Add([]byte(`{"node_id":"lb2-0123abcd","address":"127.0.0.1:7","applied":99,"hint":{}}`))
 	f.Add([]byte(`{"node_id":"lb1-0123abcd","founder":"127.0.0.1:7","epoch":{"number":1}}`))
 	f.Add([]byte(`{"secret":"` + pki.NewSecret().Text() + `"}`))
-	ofLeaders := []string{pathPrepare, pathRelease, pathRebind, pathFree, pathYield, trust.Path}
+	ofLeaders := []string{pathPrepare, pathRelease, pathRenewal, pathFree, pathYield, trust.Path}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var says greeting
 		if json.NewDecoder(bytes.NewReader(body)).Decode(&says); says.Address != address && state.CheckAddress(says.Address) == nil {

@@ -240,7 +240,7 @@ func OpenNode(o Options) (*Node, error) {
 		guesses:  port.NewLimiter(port.GuessRate, port.GuessBurst, port.AllGuessRate, port.AllGuessBurst, true),
 		opts:     o, log: o.Log, changed: group.NewBroadcast(), members: make(chan struct{}, 1),
 	}
-	n.start.rolledBack, n.findings.voided = rolledBack, rolledBack
+	n.start.rolledBack, n.findings.marked = rolledBack, rolledBack
 	n.before = predecessorOf(o.Predecessor)
 	n.epochs.asked.Store(o.Predecessor != nil) // it had a lease a moment ago, so it has missed no recovery
 	n.start.promise = heartbeat.Promise()

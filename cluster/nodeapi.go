@@ -56,7 +56,7 @@ func (n *Node) spokenFor(ctx context.Context, r group.Release) (*group.Group, er
 	if err := n.believed(ctx); err != nil {
 		return nil, err
 	}
-	if !g.Follows(r.Term, speakerFrom(ctx).Key()) {
+	if !g.Follows(r.Term, senderFrom(ctx).Key()) {
 		return nil, state.Refuse(state.CodeNotLeader, "", "this voter does not follow node %s in term %d", r.From, r.Term)
 	}
 	return g, nil
@@ -78,12 +78,12 @@ func (n *Node) handleRelease(ctx context.Context, r group.Release) (any, error) 
 	return nil, g.HandleRelease(r)
 }
 
-func (n *Node) handleRebind(ctx context.Context, r group.Release) (any, error) {
+func (n *Node) handleRenewal(ctx context.Context, r group.Release) (any, error) {
 	g, err := n.spokenFor(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if !g.HandleRenewal(r, speakerFrom(ctx).Key()) {
+	if !g.HandleRenewal(r, senderFrom(ctx).Key()) {
 		return nil, state.Refuse(state.CodeNotLeader, "", "this voter is already in a later term, or cannot write this term to disk")
 	}
 	return nil, nil
@@ -99,7 +99,7 @@ func (n *Node) apiHandler() http.Handler {
 	port.Handle(mux, pathPrepare, n.handlePrepare)
 	port.Handle(mux, pathRelease, n.handleRelease)
 	port.Handle(mux, pathReleases, n.handleReleases)
-	port.Handle(mux, pathRebind, n.handleRebind)
+	port.Handle(mux, pathRenewal, n.handleRenewal)
 	port.Handle(mux, pathHolders, n.handleHolders)
 	port.Handle(mux, pathFree, n.handleFree)
 	port.Handle(mux, pathPair, n.handlePair)

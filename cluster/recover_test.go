@@ -277,7 +277,7 @@ func TestRecoverTakesTheNewestLog(t *testing.T) {
 	if _, err := lb4.Recover(context.Background(), []string{lb5.Self().NodeID}, "test"); err != nil {
 		t.Fatal(err)
 	}
-	// The survivor that begins is away for a while: the other one waits, barred.
+	// The survivor that begins is away for a while: the other one waits, fenced out.
 	lb4.stop()
 	time.Sleep(time.Second)
 	if f := lb5.FencedOut(); f == nil || f.Kind != identity.FindingSuperseded || owns(lb5) {
@@ -373,7 +373,7 @@ func TestOnlyOneOfTwoConcurrentRecoveriesSurvives(t *testing.T) {
 		testutil.Eventually(t, "the other one owns", func() bool { return owns(in) })
 		time.Sleep(time.Second)
 		if owns(out) || in.FencedOut() != nil {
-			t.Errorf("owns %v, barred %v", owns(out), in.FencedOut())
+			t.Errorf("owns %v, fenced out %v", owns(out), in.FencedOut())
 		}
 	})
 }
@@ -500,7 +500,7 @@ func TestRecoveryIsRepeatedWhenItsFirstNodeDies(t *testing.T) {
 		testutil.Eventually(t, "lb2 is out", func() bool { f := lb2.FencedOut(); return f != nil && f.Kind == identity.FindingSuperseded })
 		time.Sleep(time.Second)
 		if own, _ := lb3.Epoch(); own.Number != 2 || lb3.FencedOut() != nil || leases.seen() != "" {
-			t.Errorf("epoch %v, barred %v, two leases at once: %q", own, lb3.FencedOut(), leases.seen())
+			t.Errorf("epoch %v, fenced out %v, two leases at once: %q", own, lb3.FencedOut(), leases.seen())
 		}
 	})
 }

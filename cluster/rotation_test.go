@@ -127,7 +127,7 @@ func TestRecoveryInMidRotationKeepsTheOldSecret(t *testing.T) {
 		_, err := survivor.RotateSecret(t.Context(), false)
 		refusedWith(t, err, state.CodeNotReady)
 		lost := all[2].restarted()
-		testutil.Eventually(t, "the lost node is barred", func() bool { return lost.FencedOut() != nil })
+		testutil.Eventually(t, "the lost node is fenced out", func() bool { return lost.FencedOut() != nil })
 		if !slices.Contains(survivor.trust.Keyring().Others, old) {
 			t.Error("the old secret is gone")
 		}

@@ -9,9 +9,8 @@
 // scripts.
 //
 // In hybrid mode, a whole raftvip cluster acts as one VRRP router. Raft chooses the node that may
-// advertise; that node is "entitled". The other cluster members are its "fellows". The Machine
-// decides whether the entitled node is master among the routers outside the cluster. See
-// [Machine.BecomeOwner].
+// advertise; that node is "entitled". The Machine decides whether the entitled node is master among
+// the routers outside the cluster. See [Machine.BecomeOwner].
 //
 // The stable names are those that docs/dev/embedding.md and the examples show: [NewMachine],
 // [MachineConfig] with Version, Priority, Interval and Source, [Machine] with Startup, Deadline, Expire,

@@ -133,8 +133,8 @@ func FuzzMachine(f *testing.F) {
 			c.Version = V2
 		}
 		m := NewMachine(c)
-		m.SetMembers([]netip.Addr{fellow})
-		sources := []netip.Addr{lower, higher, another, fellow, ours}
+		m.SetMembers([]netip.Addr{member})
+		sources := []netip.Addr{lower, higher, another, member, ours}
 		now := time.Duration(0)
 		for program = program[2:]; len(program) >= 2; program = program[2:] {
 			op, arg := program[0], program[1]

@@ -66,7 +66,7 @@ type Machine struct {
 	config   MachineConfig
 	state    State
 	entitled bool
-	fellows  []netip.Addr
+	members  []netip.Addr
 	// continues makes the next Startup enter Master; see BecomeOwner.
 	continues bool
 
@@ -174,14 +174,14 @@ func (m *Machine) stopTimer() { m.deadline, m.ticking = 0, false }
 // SetMembers sets the source addresses of the other cluster members. Only a hybrid machine uses
 // them.
 func (m *Machine) SetMembers(addrs []netip.Addr) {
-	m.fellows = m.fellows[:0]
+	m.members = m.members[:0]
 	for _, a := range addrs {
-		m.fellows = append(m.fellows, bare(a))
+		m.members = append(m.members, bare(a))
 	}
 }
 
-func (m *Machine) isFellow(addr netip.Addr) bool {
-	return m.config.Hybrid && slices.Contains(m.fellows, addr)
+func (m *Machine) isMember(addr netip.Addr) bool {
+	return m.config.Hybrid && slices.Contains(m.members, addr)
 }
 
 // SetSource changes this router's source address.

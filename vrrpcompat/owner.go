@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// BecomeOwner tells a hybrid machine that Raft has made this node the owner. fellow is true if the
+// BecomeOwner tells a hybrid machine that Raft has made this node the owner. member is true if the
 // caller knows, beyond SetMembers, that the last master heard is a member of this cluster.
 //
 // The machine becomes master at once if there is no master, if it may preempt the master, or if the
@@ -17,8 +17,8 @@ import (
 // machine has only just started, or if a better router has just resigned, so that
 // others of higher priority come first. Calling BecomeOwner again repeats the evaluation.
 //
-// Before Startup, fellow makes the machine start as master. It then never reports a loss for addresses that are up.
-func (m *Machine) BecomeOwner(now time.Duration, fellow bool) []Action {
+// Before Startup, member makes the machine start as master. It then never reports a loss for addresses that are up.
+func (m *Machine) BecomeOwner(now time.Duration, member bool) []Action {
 	if !m.config.Hybrid {
 		return nil
 	}
@@ -26,11 +26,11 @@ func (m *Machine) BecomeOwner(now time.Duration, fellow bool) []Action {
 		m.entitled = true
 		m.duplicate = duplicate{}
 	}
-	m.continues = fellow && m.state == Initialize
+	m.continues = member && m.state == Initialize
 	if m.state != Backup {
 		return nil
 	}
-	if why := m.claim(now, fellow); why != "" {
+	if why := m.claim(now, member); why != "" {
 		return m.becomeMaster(now, why)
 	}
 	return nil
@@ -46,14 +46,14 @@ func (m *Machine) Willing(now time.Duration) bool {
 func (m *Machine) ResetPreemptDelay() { m.delaying = false }
 
 // claim returns the reason why a Backup may become master at once, or "".
-func (m *Machine) claim(now time.Duration, fellow bool) string {
+func (m *Machine) claim(now time.Duration, member bool) string {
 	s := m.master
 	switch {
 	case m.config.Priority == PriorityOwner:
 		return "is the address owner (priority 255)"
 	case m.vacant:
 		return "owns the group, and no other master was heard"
-	case fellow || s.known && m.isFellow(s.addr):
+	case member || s.known && m.isMember(s.addr):
 		return "owns the group, and takes over from a cluster member"
 	case s.outranked:
 		return fmt.Sprintf("owns the group, and %s has resigned", s.addr)
@@ -98,7 +98,7 @@ func (m *Machine) watch(now time.Duration, a Advertisement, src netip.Addr) {
 	switch {
 	case a.Priority != PriorityLeaving:
 		worse := a.Priority < s.priority || a.Priority == s.priority && src.Compare(s.addr) < 0
-		if s.known && !s.resigned && s.addr != src && worse && !(m.isFellow(src) && m.isFellow(s.addr)) {
+		if s.known && !s.resigned && s.addr != src && worse && !(m.isMember(src) && m.isMember(s.addr)) {
 			return
 		}
 		m.follow(now, a, src)
@@ -112,16 +112,16 @@ func (m *Machine) watch(now time.Duration, a Advertisement, src netip.Addr) {
 	}
 }
 
-// receiveFellow handles an advertisement from a cluster member. Raft decides between members, so an
+// receiveFromMember handles an advertisement from a cluster member. Raft decides between members, so an
 // entitled machine never yields to one.
-func (m *Machine) receiveFellow(now time.Duration, a Advertisement, src netip.Addr) []Action {
+func (m *Machine) receiveFromMember(now time.Duration, a Advertisement, src netip.Addr) []Action {
 	switch {
 	case m.state == Master && a.Priority == PriorityLeaving:
 		return m.assert(now) // the others wait for their skew time only
 	case m.state == Master:
 		m.duplicate.heard(now, src, m.DownInterval())
 		return nil
-	case m.master.known && !m.master.resigned && !m.isFellow(m.master.addr):
+	case m.master.known && !m.master.resigned && !m.isMember(m.master.addr):
 		if a.Priority != PriorityLeaving {
 			m.duplicate.heard(now, src, m.DownInterval())
 		}

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// fellow is the address of a member of our own cluster.
-var fellow = addr("10.0.0.7")
+// member is the address of a member of our own cluster.
+var member = addr("10.0.0.7")
 
 // do is one call of a script.
 type do struct {
@@ -23,13 +23,13 @@ func hear(p uint8, src netip.Addr) func(*Machine, time.Duration) []Action {
 }
 
 var (
-	entitle = func(m *Machine, now time.Duration) []Action { return m.BecomeOwner(now, false) }
-	succeed = func(m *Machine, now time.Duration) []Action { return m.BecomeOwner(now, true) }
-	handOn  = func(m *Machine, now time.Duration) []Action { return m.LeaveOwner(now, true) }
-	lose    = func(m *Machine, now time.Duration) []Action { return m.LeaveOwner(now, false) }
-	tick    = func(m *Machine, now time.Duration) []Action { return m.Expire(now) }
-	stop    = func(m *Machine, now time.Duration) []Action { return m.Shutdown(now) }
-	noTimer = func(m *Machine, now time.Duration) []Action {
+	becomeOwner = func(m *Machine, now time.Duration) []Action { return m.BecomeOwner(now, false) }
+	succeed     = func(m *Machine, now time.Duration) []Action { return m.BecomeOwner(now, true) }
+	handOn      = func(m *Machine, now time.Duration) []Action { return m.LeaveOwner(now, true) }
+	lose        = func(m *Machine, now time.Duration) []Action { return m.LeaveOwner(now, false) }
+	tick        = func(m *Machine, now time.Duration) []Action { return m.Expire(now) }
+	stop        = func(m *Machine, now time.Duration) []Action { return m.Shutdown(now) }
+	noTimer     = func(m *Machine, now time.Duration) []Action {
 		if at, ok := m.Deadline(); ok {
 			panic(at)
 		}
@@ -52,7 +52,7 @@ func TestHybridMemberBesideForeignRouters(t *testing.T) {
 			{10 * sec, hear(1, higher), "", Backup},
 			{11 * sec, hear(0, higher), "", Backup},
 			{12 * sec, tick, "", Backup},
-			{13 * sec, hear(1, fellow), "", Backup},
+			{13 * sec, hear(1, member), "", Backup},
 			{99 * sec, tick, "", Backup},
 			{99 * sec, stop, "", Initialize},
 		}},
@@ -60,193 +60,193 @@ func TestHybridMemberBesideForeignRouters(t *testing.T) {
 			{1 * sec, stop, "", Initialize},
 			{1 * sec, start, "backup", Backup},
 			{2 * sec, func(m *Machine, now time.Duration) []Action { return m.SetPriority(now, 255) }, "", Backup},
-			{3 * sec, entitle, "send 255, master", Master},
+			{3 * sec, becomeOwner, "send 255, master", Master},
 		}},
 		{"entitled before Startup, address owner", priority(255), []do{
 			{1 * sec, stop, "", Initialize},
-			{1 * sec, entitle, "", Initialize},
+			{1 * sec, becomeOwner, "", Initialize},
 			{2 * sec, start, "send 255, master", Master},
 		}},
 		{"nobody is master: at once", nil, []do{
 			{4 * sec, tick, "", Backup},
-			{5 * sec, entitle, "send 100, master", Master},
+			{5 * sec, becomeOwner, "send 100, master", Master},
 			{6 * sec, tick, "send 100", Master},
 		}},
 		{"a member's last word comes after the first of the better router that it lost to", nil, []do{
-			{1 * sec, hear(150, fellow), "", Backup},
+			{1 * sec, hear(150, member), "", Backup},
 			{1500 * ms, hear(200, higher), "", Backup},
-			{1501 * ms, hear(150, fellow), "", Backup},
-			{1600 * ms, entitle, "", Backup},
+			{1501 * ms, hear(150, member), "", Backup},
+			{1600 * ms, becomeOwner, "", Backup},
 		}},
 		{"the better router is silent, and then a member is master", nil, []do{
 			{1 * sec, hear(200, higher), "", Backup},
 			{5 * sec, tick, "", Backup},
-			{5 * sec, hear(50, fellow), "", Backup},
-			{6 * sec, entitle, "send 100, master", Master},
+			{5 * sec, hear(50, member), "", Backup},
+			{6 * sec, becomeOwner, "send 100, master", Master},
 		}},
 		{"the better router has resigned, and then a member is master", nil, []do{
 			{1 * sec, hear(200, higher), "", Backup},
 			{1500 * ms, hear(0, higher), "", Backup},
-			{1600 * ms, hear(50, fellow), "", Backup},
-			{1700 * ms, entitle, "send 100, master", Master},
+			{1600 * ms, hear(50, member), "", Backup},
+			{1700 * ms, becomeOwner, "send 100, master", Master},
 		}},
 		{"nobody is known to be master: listen first", nil, []do{
-			{1 * sec, entitle, "", Backup},
+			{1 * sec, becomeOwner, "", Backup},
 			{3609 * ms, tick, "", Backup},
 			{3610 * ms, tick, "send 100, master", Master},
 		}},
 		{"while listening, a better router is heard", nil, []do{
-			{1 * sec, entitle, "", Backup},
+			{1 * sec, becomeOwner, "", Backup},
 			{2 * sec, hear(150, higher), "", Backup},
 			{5 * sec, tick, "", Backup},
 		}},
-		{"while listening, a fellow is heard", nil, []do{
-			{1 * sec, entitle, "", Backup},
-			{2 * sec, hear(90, fellow), "send 100, master", Master},
+		{"while listening, a member is heard", nil, []do{
+			{1 * sec, becomeOwner, "", Backup},
+			{2 * sec, hear(90, member), "send 100, master", Master},
 		}},
-		{"while listening, a fellow resigns", nil, []do{
-			{1 * sec, entitle, "", Backup},
-			{2 * sec, hear(0, fellow), "send 100, master", Master},
+		{"while listening, a member resigns", nil, []do{
+			{1 * sec, becomeOwner, "", Backup},
+			{2 * sec, hear(0, member), "send 100, master", Master},
 		}},
-		{"a fellow is master: at once, even if it is better", nil, []do{
-			{1 * sec, hear(200, fellow), "", Backup},
-			{1100 * ms, entitle, "send 100, master", Master},
+		{"a member is master: at once, even if it is better", nil, []do{
+			{1 * sec, hear(200, member), "", Backup},
+			{1100 * ms, becomeOwner, "send 100, master", Master},
 		}},
-		{"a fellow that only the caller knows is master", nil, []do{
+		{"a member that only the caller knows is master", nil, []do{
 			{1 * sec, hear(200, another), "", Backup},
 			{1100 * ms, succeed, "send 100, master", Master},
 		}},
-		{"a fellow has just resigned: at once, before the others' skew time", nil, []do{
-			{1 * sec, hear(90, fellow), "", Backup},
-			{2 * sec, hear(0, fellow), "", Backup},
-			{2001 * ms, entitle, "send 100, master", Master},
+		{"a member has just resigned: at once, before the others' skew time", nil, []do{
+			{1 * sec, hear(90, member), "", Backup},
+			{2 * sec, hear(0, member), "", Backup},
+			{2001 * ms, becomeOwner, "send 100, master", Master},
 		}},
 		{"a router of lower priority is master: preempt at once", nil, []do{
 			{1 * sec, hear(99, higher), "", Backup},
-			{1100 * ms, entitle, "send 100, master", Master},
+			{1100 * ms, becomeOwner, "send 100, master", Master},
 		}},
 		{"it has resigned with its sync group: still at once", nil, []do{
 			{1 * sec, hear(99, higher), "", Backup},
 			{1100 * ms, hear(0, higher), "", Backup},
-			{1101 * ms, entitle, "send 100, master", Master},
+			{1101 * ms, becomeOwner, "send 100, master", Master},
 		}},
 		{"a router of equal priority and lower address: not, as for any backup", nil, []do{
 			{1 * sec, hear(100, lower), "", Backup},
-			{1100 * ms, entitle, "", Backup},
+			{1100 * ms, becomeOwner, "", Backup},
 		}},
 		{"nopreempt: not", func(c *MachineConfig) { c.NoPreempt = true }, []do{
 			{1 * sec, hear(99, higher), "", Backup},
-			{1100 * ms, entitle, "", Backup},
+			{1100 * ms, becomeOwner, "", Backup},
 			{2 * sec, hear(99, higher), "", Backup},
 			{5 * sec, tick, "", Backup},
 			{5610 * ms, tick, "send 100, master", Master},
 		}},
 		{"preempt_delay: later", func(c *MachineConfig) { c.PreemptDelay = 2 * sec }, []do{
 			{1 * sec, hear(99, higher), "", Backup},
-			{1100 * ms, entitle, "", Backup},
+			{1100 * ms, becomeOwner, "", Backup},
 			{2 * sec, hear(99, higher), "", Backup},
 			{3 * sec, hear(99, higher), "", Backup},
-			{3100 * ms, entitle, "send 100, master", Master},
+			{3100 * ms, becomeOwner, "send 100, master", Master},
 		}},
 		{"preempt_delay begins with each ownership", func(c *MachineConfig) { c.PreemptDelay = 2 * sec }, []do{
 			{1 * sec, hear(99, higher), "", Backup},
-			{1100 * ms, entitle, "", Backup},
+			{1100 * ms, becomeOwner, "", Backup},
 			{1200 * ms, handOn, "", Backup},
 			{3 * sec, hear(99, higher), "", Backup},
-			{3200 * ms, entitle, "", Backup},
-			{5199 * ms, entitle, "", Backup},
-			{5200 * ms, entitle, "send 100, master", Master},
+			{3200 * ms, becomeOwner, "", Backup},
+			{5199 * ms, becomeOwner, "", Backup},
+			{5200 * ms, becomeOwner, "send 100, master", Master},
 		}},
-		{"preempt_delay is not for fellows", func(c *MachineConfig) { c.PreemptDelay, c.NoPreempt = 2*sec, true }, []do{
-			{1 * sec, hear(99, fellow), "", Backup},
-			{1100 * ms, entitle, "send 100, master", Master},
+		{"preempt_delay is not for members", func(c *MachineConfig) { c.PreemptDelay, c.NoPreempt = 2*sec, true }, []do{
+			{1 * sec, hear(99, member), "", Backup},
+			{1100 * ms, becomeOwner, "send 100, master", Master},
 		}},
 		{"a better router is master: stay ready, take over when it is lost", nil, []do{
 			{1 * sec, hear(150, higher), "", Backup},
-			{1100 * ms, entitle, "", Backup},
+			{1100 * ms, becomeOwner, "", Backup},
 			{4609 * ms, tick, "", Backup},
 			{4610 * ms, tick, "send 100, master", Master},
 		}},
 		{"a better router resigns: after the skew time, as others may be better", nil, []do{
 			{1 * sec, hear(150, higher), "", Backup},
 			{2 * sec, hear(0, higher), "", Backup},
-			{2100 * ms, entitle, "", Backup},
+			{2100 * ms, becomeOwner, "", Backup},
 			{2609 * ms, tick, "", Backup},
 			{2610 * ms, tick, "send 100, master", Master},
 		}},
 		{"equal priority and higher address is better", nil, []do{
 			{1 * sec, hear(100, higher), "", Backup},
-			{1100 * ms, entitle, "", Backup},
+			{1100 * ms, becomeOwner, "", Backup},
 		}},
 		{"a better router comes: yield, stay entitled", nil, []do{
 			{4 * sec, tick, "", Backup},
-			{4 * sec, entitle, "send 100, master", Master},
+			{4 * sec, becomeOwner, "send 100, master", Master},
 			{5 * sec, hear(150, higher), "backup", Backup},
 			{9 * sec, tick, "send 100, master", Master},
 		}},
-		{"a better router is master; late words of a fellow change nothing", nil, []do{
-			{1 * sec, entitle, "", Backup},
+		{"a better router is master; late words of a member change nothing", nil, []do{
+			{1 * sec, becomeOwner, "", Backup},
 			{2 * sec, hear(150, higher), "", Backup},
-			{2100 * ms, hear(90, fellow), "", Backup},
-			{2200 * ms, hear(0, fellow), "", Backup},
+			{2100 * ms, hear(90, member), "", Backup},
+			{2200 * ms, hear(0, member), "", Backup},
 			{5609 * ms, tick, "", Backup},
 		}},
-		{"the master turns out to be a fellow", nil, []do{
+		{"the master turns out to be a member", nil, []do{
 			{1 * sec, hear(150, another), "", Backup},
-			{1100 * ms, entitle, "", Backup},
+			{1100 * ms, becomeOwner, "", Backup},
 			{1200 * ms, func(m *Machine, _ time.Duration) []Action { m.SetMembers([]netip.Addr{another}); return nil }, "", Backup},
 			{2 * sec, hear(150, another), "send 100, master", Master},
 		}},
-		{"a fellow never demotes, and its leaving is answered", nil, []do{
+		{"a member never demotes, and its leaving is answered", nil, []do{
 			{4 * sec, tick, "", Backup},
-			{4 * sec, entitle, "send 100, master", Master},
-			{4100 * ms, hear(200, fellow), "", Master},
-			{4200 * ms, hear(0, fellow), "send 100", Master},
+			{4 * sec, becomeOwner, "send 100, master", Master},
+			{4100 * ms, hear(200, member), "", Master},
+			{4200 * ms, hear(0, member), "send 100", Master},
 		}},
-		{"handed over: silent; then the fellow is master", nil, []do{
+		{"handed over: silent; then the member is master", nil, []do{
 			{4 * sec, tick, "", Backup},
-			{4 * sec, entitle, "send 100, master", Master},
+			{4 * sec, becomeOwner, "send 100, master", Master},
 			{5 * sec, handOn, "backup", Backup},
 			{5 * sec, noTimer, "", Backup},
-			{9 * sec, hear(50, fellow), "", Backup},
-			{10 * sec, entitle, "send 100, master", Master},
+			{9 * sec, hear(50, member), "", Backup},
+			{10 * sec, becomeOwner, "send 100, master", Master},
 		}},
-		{"handed over, and back before the fellow spoke", nil, []do{
+		{"handed over, and back before the member spoke", nil, []do{
 			{4 * sec, tick, "", Backup},
-			{4 * sec, entitle, "send 100, master", Master},
+			{4 * sec, becomeOwner, "send 100, master", Master},
 			{5 * sec, handOn, "backup", Backup},
-			{5 * sec, entitle, "send 100, master", Master},
+			{5 * sec, becomeOwner, "send 100, master", Master},
 		}},
 		{"handed over, and back after a better router spoke", nil, []do{
 			{4 * sec, tick, "", Backup},
-			{4 * sec, entitle, "send 100, master", Master},
+			{4 * sec, becomeOwner, "send 100, master", Master},
 			{5 * sec, handOn, "backup", Backup},
 			{5100 * ms, hear(150, higher), "", Backup},
-			{5200 * ms, entitle, "", Backup},
+			{5200 * ms, becomeOwner, "", Backup},
 		}},
 		{"quorum lost: addresses down, then priority 0", nil, []do{
 			{4 * sec, tick, "", Backup},
-			{4 * sec, entitle, "send 100, master", Master},
+			{4 * sec, becomeOwner, "send 100, master", Master},
 			{5 * sec, lose, "backup, send 0", Backup},
 			{6 * sec, tick, "", Backup},
 			{6 * sec, lose, "", Backup},
 		}},
 		{"quorum lost while another is master: nothing to say", nil, []do{
-			{1 * sec, entitle, "", Backup},
+			{1 * sec, becomeOwner, "", Backup},
 			{2 * sec, hear(150, higher), "", Backup},
 			{3 * sec, lose, "", Backup},
 			{9 * sec, tick, "", Backup},
 		}},
 		{"shut down while master, and started again still entitled: listen first", nil, []do{
 			{4 * sec, tick, "", Backup},
-			{4 * sec, entitle, "send 100, master", Master},
+			{4 * sec, becomeOwner, "send 100, master", Master},
 			{5 * sec, stop, "backup, send 0", Initialize},
 			{6 * sec, start, "backup", Backup},
-			{7 * sec, entitle, "", Backup},
+			{7 * sec, becomeOwner, "", Backup},
 			{9610 * ms, tick, "send 100, master", Master},
 		}},
-		{"disentitled while shut down", nil, []do{
-			{1 * sec, entitle, "", Backup},
+		{"no longer the owner while shut down", nil, []do{
+			{1 * sec, becomeOwner, "", Backup},
 			{2 * sec, stop, "", Initialize},
 			{2 * sec, lose, "", Initialize},
 			{3 * sec, start, "backup", Backup},
@@ -256,13 +256,13 @@ func TestHybridMemberBesideForeignRouters(t *testing.T) {
 			{1 * sec, hear(150, higher), "", Backup},
 			{2 * sec, hear(0, another), "", Backup},
 			{3 * sec, tick, "", Backup},
-			{3 * sec, entitle, "", Backup},
+			{3 * sec, becomeOwner, "", Backup},
 			{4 * sec, tick, "", Backup},
 		}},
 		{"entitled twice", nil, []do{
 			{4 * sec, tick, "", Backup},
-			{4 * sec, entitle, "send 100, master", Master},
-			{4 * sec, entitle, "", Master},
+			{4 * sec, becomeOwner, "send 100, master", Master},
+			{4 * sec, becomeOwner, "", Master},
 		}},
 	}
 	for _, test := range tests {
@@ -273,7 +273,7 @@ func TestHybridMemberBesideForeignRouters(t *testing.T) {
 				test.config(&c)
 			}
 			m := NewMachine(c)
-			m.SetMembers([]netip.Addr{fellow})
+			m.SetMembers([]netip.Addr{member})
 			m.Startup(0)
 			for i, d := range test.script {
 				if got := brief(d.call(m, d.at)); got != d.want || m.State() != d.then {
@@ -284,14 +284,14 @@ func TestHybridMemberBesideForeignRouters(t *testing.T) {
 	}
 }
 
-// A machine without Raft is always entitled, and no rival is a fellow.
+// A machine without Raft is always entitled, and no rival is a member.
 func TestPlainRouterNeedsNoRaftLease(t *testing.T) {
 	m, now := in(t, Master, config())
-	m.SetMembers([]netip.Addr{fellow})
+	m.SetMembers([]netip.Addr{member})
 	if got := brief(m.LeaveOwner(now, false)) + brief(m.BecomeOwner(now, true)); got != "" || !m.Entitled() || m.State() != Master {
 		t.Errorf("did %q, entitled %v, %v", got, m.Entitled(), m.State())
 	}
-	if got := brief(m.Receive(now, heard(200, sec), fellow)); got != "backup" {
+	if got := brief(m.Receive(now, heard(200, sec), member)); got != "backup" {
 		t.Errorf("did %q", got)
 	}
 }
@@ -300,7 +300,7 @@ func TestDuplicateSpeakerIsReported(t *testing.T) {
 	c := config()
 	c.Hybrid = true
 	m := NewMachine(c)
-	m.SetMembers([]netip.Addr{fellow})
+	m.SetMembers([]netip.Addr{member})
 	m.Startup(0)
 	m.Expire(4 * sec)
 	m.BecomeOwner(4*sec, false)
@@ -330,13 +330,13 @@ func TestDuplicateSpeakerIsReported(t *testing.T) {
 	}
 	for _, s := range steps {
 		if s.hears {
-			m.Receive(s.at, heard(100, sec), fellow)
+			m.Receive(s.at, heard(100, sec), member)
 		}
 		if got := report(s.at); got != s.want {
 			t.Errorf("at %v: %d reported, want %d", s.at, got, s.want)
 		}
 	}
-	if a, since, _, _ := m.Duplicate(16 * sec); a != fellow || since != 14900*ms {
+	if a, since, _, _ := m.Duplicate(16 * sec); a != member || since != 14900*ms {
 		t.Errorf("speaker %v since %v", a, since)
 	}
 	m.LeaveOwner(17*sec, true)
@@ -377,11 +377,11 @@ func TestMachineThatContinuesStartsAsMaster(t *testing.T) {
 		m.BecomeOwner(0, continues)
 		_, reportsLoss := m.Startup(0)[0].(BecomeBackup)
 		if isMaster := m.State() == Master; isMaster != continues || reportsLoss == continues {
-			t.Errorf("after Entitle(%v), Startup gives %v, and reports a loss: %v", continues, m.State(), reportsLoss)
+			t.Errorf("after BecomeOwner(%v), Startup gives %v, and reports a loss: %v", continues, m.State(), reportsLoss)
 		}
 		m.Shutdown(sec)
 		if m.Startup(2 * sec); m.State() != Backup {
-			t.Errorf("after Entitle(%v), a second Startup gives %v, want backup", continues, m.State())
+			t.Errorf("after BecomeOwner(%v), a second Startup gives %v, want backup", continues, m.State())
 		}
 	}
 }

@@ -214,7 +214,7 @@ func TestSimulationOfRoutersUnderRandomFaults(t *testing.T) {
 			members = 2 + r.IntN(2)
 		}
 		polite := r.IntN(3) == 0 // somebody may wait for a lower master to end
-		var fellows []netip.Addr
+		var addrs []netip.Addr
 		for i := range plain + members {
 			c := MachineConfig{
 				Version: version, Priority: uint8(1 + r.IntN(4)*50), Interval: sec, Hybrid: i >= plain,
@@ -230,12 +230,12 @@ func TestSimulationOfRoutersUnderRandomFaults(t *testing.T) {
 			}
 			x := n.add(c)
 			if c.Hybrid {
-				fellows = append(fellows, c.Source)
+				addrs = append(addrs, c.Source)
 			}
 			n.start(x)
 		}
 		for _, x := range n.routers {
-			x.m.SetMembers(fellows)
+			x.m.SetMembers(addrs)
 		}
 		own := func(handedOver bool) {
 			if members == 0 {
@@ -244,7 +244,7 @@ func TestSimulationOfRoutersUnderRandomFaults(t *testing.T) {
 			for _, x := range n.routers[plain:] {
 				n.call(x, func(m *Machine, now time.Duration) []Action { return m.LeaveOwner(now, handedOver) })
 			}
-			n.call(n.routers[plain+r.IntN(members)], entitle)
+			n.call(n.routers[plain+r.IntN(members)], becomeOwner)
 		}
 		own(false)
 		// With two groups, the routers of one do not hear those of the other.
@@ -321,7 +321,7 @@ func TestOwnerChangeKeepsTheClusterMaster(t *testing.T) {
 			if n.oneMaster() != foreign {
 				t.Fatal("alone, and not master")
 			}
-			n.call(members[0], entitle)
+			n.call(members[0], becomeOwner)
 			n.run(n.now)
 			if n.oneMaster() != members[0] {
 				t.Fatal("the better one is not master at once")
@@ -336,7 +336,7 @@ func TestOwnerChangeKeepsTheClusterMaster(t *testing.T) {
 					n.call(old, handOn)
 				}
 				n.run(n.now + 400*ms)
-				n.call(members[next], entitle)
+				n.call(members[next], becomeOwner)
 				if n.run(n.now); n.oneMaster() != members[next] {
 					t.Fatalf("move %d: the new owner is not master at once", i)
 				}

@@ -89,8 +89,8 @@ func (m *Machine) Receive(now time.Duration, a Advertisement, src netip.Addr) []
 	case !m.entitled:
 		m.watch(now, a, src)
 		return nil
-	case m.isFellow(src):
-		return m.receiveFellow(now, a, src)
+	case m.isMember(src):
+		return m.receiveFromMember(now, a, src)
 	case m.state == Master:
 		return m.receiveMaster(now, a, src)
 	}

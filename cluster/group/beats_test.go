@@ -10,8 +10,8 @@ import (
 	"github.com/raftvip/raftvip/internal/transport/beat"
 )
 
-// beaten is what a beat of a leader makes of the rig, which has another leader's log.
-func (r *rig) beaten(term uint64, leader string) beat.Result {
+// receiveBeat is what a beat of a leader makes of the rig, which has another leader's log.
+func (r *rig) receiveBeat(term uint64, leader string) beat.Result {
 	return r.trans.receiveBeat(Sender{ID: leader}, leader, term)
 }
 
@@ -25,7 +25,7 @@ func TestBeatOfANewLeaderStartsAPromiseButIsNotAcknowledged(t *testing.T) {
 		rpc.Respond(&raft.AppendEntriesResponse{Term: rpc.Command.(*raft.AppendEntriesRequest).Term, Success: true, LastLog: 9}, nil)
 	})
 	asked := r.raftAsked()
-	if got := r.beaten(2, "b"); got.Verdict != beat.Unheard {
+	if got := r.receiveBeat(2, "b"); got.Verdict != beat.Unheard {
 		t.Errorf("before it is followed: %+v", got)
 	}
 	if fast > 0 || r.raftAsked() > asked {
@@ -36,21 +36,21 @@ func TestBeatOfANewLeaderStartsAPromiseButIsNotAcknowledged(t *testing.T) {
 	}
 	r.ask(entries(2, "b"))
 	r.pass(rigPromise - 1)
-	if got := r.beaten(2, "b"); got != (beat.Result{Verdict: beat.Agreed, Term: 2, LastLog: 9}) {
+	if got := r.receiveBeat(2, "b"); got != (beat.Result{Verdict: beat.Agreed, Term: 2, LastLog: 9}) {
 		t.Errorf("of the leader that is followed: %+v", got)
 	}
 	r.pass(rigPromise - 1)
 	if r.fence.promiseLeft("c") <= 0 {
 		t.Error("the voter is not bound any more")
 	}
-	if got := r.beaten(2, "c"); got.Verdict != beat.Unheard {
+	if got := r.receiveBeat(2, "c"); got.Verdict != beat.Unheard {
 		t.Errorf("of another node: %+v", got)
 	}
 	r.following = false
-	if got := r.beaten(2, "b"); got.Verdict != beat.Unheard {
+	if got := r.receiveBeat(2, "b"); got.Verdict != beat.Unheard {
 		t.Errorf("to a candidate: %+v", got)
 	}
-	if got := r.beaten(1<<63, "b"); got.Verdict != beat.Failed {
+	if got := r.receiveBeat(1<<63, "b"); got.Verdict != beat.Failed {
 		t.Errorf("of a term out of reach: %+v", got)
 	}
 }
@@ -64,7 +64,7 @@ func TestBeatFollowsTheRulesOfAHeartbeat(t *testing.T) {
 		r.fence.heard(5, "c")
 		rpc.Respond(&raft.AppendEntriesResponse{Term: 4, Success: true}, nil)
 	})
-	if got := r.beaten(4, "b"); got.Verdict != beat.Failed {
+	if got := r.receiveBeat(4, "b"); got.Verdict != beat.Failed {
 		t.Errorf("answered %+v", got)
 	}
 	r = newRig(t, 1).awake()
@@ -73,12 +73,12 @@ func TestBeatFollowsTheRulesOfAHeartbeat(t *testing.T) {
 		rpc.Respond(&raft.AppendEntriesResponse{Term: 4, Success: true}, nil)
 	})
 	r.fence.releaseReceived(4, 1)
-	r.beaten(4, "b")
+	r.receiveBeat(4, "b")
 	if left := r.fence.promiseLeft("c"); left > 0 {
 		t.Errorf("a beat of a released term binds for %v", left)
 	}
 	r.trans.Close()
-	if got := r.beaten(4, "b"); got.Verdict != beat.Failed {
+	if got := r.receiveBeat(4, "b"); got.Verdict != beat.Failed {
 		t.Errorf("after the end: %+v", got)
 	}
 }

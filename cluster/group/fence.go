@@ -18,7 +18,7 @@ type LeaseSink interface {
 	Revoke(term uint64)
 }
 
-// A fence holds one node's lease state in one group: its promise as a voter and its ledger as a
+// A fence holds one node's lease state in one group: its promise as a voter and its acknowledgements as a
 // leader. Every rule that makes ownership exclusive is applied under its single lock, so that a
 // renewal in flight can never overtake a revocation.
 type fence struct {
@@ -28,7 +28,7 @@ type fence struct {
 
 	mu      sync.Mutex
 	promise lease.Promise
-	ledger  lease.Acks
+	acks    lease.Acks
 	// length is the lease length that the voters' promises support, as of state version.
 	length  time.Duration
 	version uint64
@@ -104,7 +104,7 @@ func (f *fence) setTiming(version uint64, promise, length time.Duration) {
 		// A node that had not applied its log may have recorded acknowledgements with an outdated,
 		// longer promise. An established leader needs no such correction: during a timeout change,
 		// its voters keep the longer promise until it commits the end of the change.
-		f.ledger.Shorten(length)
+		f.acks.Shorten(length)
 	}
 	f.length = length
 }
@@ -295,7 +295,7 @@ func (f *fence) revoke(term uint64) {
 }
 
 func (f *fence) revokeLocked(term uint64) {
-	f.ledger.Revoke(term)
+	f.acks.Revoke(term)
 	if f.leading <= term {
 		f.leading = 0
 	}
@@ -341,7 +341,7 @@ func (f *fence) votersLocked() []string {
 func (f *fence) acknowledged(term uint64, voter string, sent time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.isMember(voter) && f.ledger.Acknowledge(term, voter, sent, f.leaseLengthLocked(sent)) {
+	if f.isMember(voter) && f.acks.Acknowledge(term, voter, sent, f.leaseLengthLocked(sent)) {
 		if f.pair.vote != nil && slices.Contains(f.votersLocked(), voter) {
 			f.contactLocked(sent)
 		}
@@ -389,7 +389,7 @@ func (f *fence) supportLeft(term uint64) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := f.now()
-	return max(f.ledger.Until(term, now, f.self, f.votersLocked(), f.length)-now, 0)
+	return max(f.acks.Until(term, now, f.self, f.votersLocked(), f.length)-now, 0)
 }
 
 func (f *fence) untilLocked() time.Duration {
@@ -402,7 +402,7 @@ func (f *fence) untilLocked() time.Duration {
 	if f.startupHold || f.promise.Remaining(now, f.self) > 0 {
 		return 0
 	}
-	return f.ledger.Until(f.leading, now, f.self, f.votersLocked(), f.length)
+	return f.acks.Until(f.leading, now, f.self, f.votersLocked(), f.length)
 }
 
 // until returns the term in which this node leads and the end of its lease.
@@ -425,7 +425,7 @@ func (f *fence) since() time.Duration {
 func (f *fence) release(term uint64, voters []string) (seq uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	seq = f.ledger.Release(term, voters)
+	seq = f.acks.Release(term, voters)
 	f.endCarriedLocked()
 	f.silenceLocked(term)
 	return seq
@@ -439,7 +439,7 @@ func (f *fence) releasedVoters() (term, seq uint64, voters []string) {
 	if f.leading == 0 {
 		return 0, 0, nil
 	}
-	seq, voters = f.ledger.AwaitingRenewal(f.leading)
+	seq, voters = f.acks.AwaitingRenewal(f.leading)
 	return f.leading, seq, voters
 }
 
@@ -447,7 +447,7 @@ func (f *fence) releasedVoters() (term, seq uint64, voters []string) {
 func (f *fence) promiseRenewed(term, seq uint64, voter string, sent time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.isMember(voter) && f.ledger.Renewed(term, seq, voter, sent, f.leaseLengthLocked(sent)) {
+	if f.isMember(voter) && f.acks.Renewed(term, seq, voter, sent, f.leaseLengthLocked(sent)) {
 		f.renewLocked()
 	}
 }
@@ -489,6 +489,6 @@ func (f *fence) renewPromise(term, seq uint64, leader string) bool {
 func (f *fence) contact(voter string) (time.Duration, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	at, ok := f.ledger.Newest(f.leading, voter)
+	at, ok := f.acks.Newest(f.leading, voter)
 	return f.now() - at, ok
 }

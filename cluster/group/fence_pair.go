@@ -65,7 +65,7 @@ func (f *fence) shuns() bool { return f.pair.vote.Grant().LAN && f.pair.vote.Shu
 func (f *fence) countThirdVoterLocked() {
 	now := f.now()
 	if grant := f.grantLocked(); grant.Backs() {
-		f.ledger.Acknowledge(f.leading, grant.Voter, now, f.leaseLengthLocked(now))
+		f.acks.Acknowledge(f.leading, grant.Voter, now, f.leaseLengthLocked(now))
 	}
 }
 
@@ -75,7 +75,7 @@ func (f *fence) withdrawRelease() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if grant := f.grantLocked(); grant.Backs() {
-		f.ledger.Withdraw(f.leading)
+		f.acks.Withdraw(f.leading)
 		f.renewLocked()
 	}
 }
@@ -83,14 +83,14 @@ func (f *fence) withdrawRelease() {
 // outliveReleaseLocked withdraws a release whose voters have all been removed, and so can neither confirm
 // that nor use it. Only the leader of a pair can remove voters while it is released.
 func (f *fence) outliveReleaseLocked() {
-	if !f.ledger.Released(f.leading) {
+	if !f.acks.Released(f.leading) {
 		return
 	}
 	voters := f.votersLocked()
-	_, released := f.ledger.AwaitingRenewal(f.leading)
+	_, released := f.acks.AwaitingRenewal(f.leading)
 	allRemoved := !slices.ContainsFunc(released, func(v string) bool { return slices.Contains(voters, v) })
 	if len(released) > 0 && allRemoved {
-		f.ledger.Withdraw(f.leading)
+		f.acks.Withdraw(f.leading)
 	}
 }
 

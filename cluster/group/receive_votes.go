@@ -16,7 +16,7 @@ func (t *leaseTransport) preVote(rpc raft.RPC, req *raft.RequestPreVoteRequest) 
 		return
 	}
 	candidate := string(req.ID)
-	key := speakerOf(rpc, req.ID).Key()
+	key := senderOf(rpc, req.ID).Key()
 	allowed := t.awaitPromiseEnd(key, 0)
 	competes := t.steer != nil && t.fence.self != candidate && t.mayCampaign()
 	if allowed && competes {
@@ -65,7 +65,7 @@ func (t *leaseTransport) mayCampaign() bool {
 // vote replies to a vote request. While the promise runs, the request does not reach Raft, so
 // Raft's term and vote do not change.
 func (t *leaseTransport) vote(rpc raft.RPC, req *raft.RequestVoteRequest) {
-	key := speakerOf(rpc, req.ID).Key()
+	key := senderOf(rpc, req.ID).Key()
 	if req.LeadershipTransfer {
 		t.awaitRelease(key)
 	} else if left := t.fence.promiseLeft(key); left > 0 && left <= t.window() {

@@ -28,7 +28,7 @@ func (g *Group) renewPromises(ctx context.Context, r Release, ask func(id string
 		n++
 		calls.Go(func() {
 			sent := g.now()
-			if err := g.peers.CallRebind(ctx, string(s.ID), string(s.Address), r); err != nil {
+			if err := g.peers.CallRenewal(ctx, string(s.ID), string(s.Address), r); err != nil {
 				g.log.Debug("cannot withdraw the release", "voter", s.ID, "error", err)
 			} else {
 				g.fence.promiseRenewed(r.Term, r.Seq, string(s.ID), sent)

@@ -50,7 +50,7 @@ func TestGroupVoterFollowsOnlyClusterMembers(t *testing.T) {
 		rpc.Respond(&raft.AppendEntriesResponse{Term: 2, Success: true}, nil)
 	})
 	r.ask(entries(2, "b"))
-	if r.beaten(2, "b"); fast != 1 {
+	if r.receiveBeat(2, "b"); fast != 1 {
 		t.Fatal("a member is not followed")
 	}
 	r.fence.releaseReceived(2, 1)
@@ -69,7 +69,7 @@ func TestGroupVoterFollowsOnlyClusterMembers(t *testing.T) {
 	if a := <-answers; !errors.Is(a.Error, errNotMember) {
 		t.Errorf("its heartbeat: %+v", a)
 	}
-	if got := r.beaten(2, "b"); got.Verdict != beat.Failed {
+	if got := r.receiveBeat(2, "b"); got.Verdict != beat.Failed {
 		t.Errorf("its beat: %+v", got)
 	}
 	if fast != 1 || r.raftAsked() != asked {

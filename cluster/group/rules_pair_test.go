@@ -146,11 +146,11 @@ func TestLANKeepsOnlyARunningLease(t *testing.T) {
 
 func TestLANGivesNoLeaseUnlessAllConditionsHold(t *testing.T) {
 	for name, obstacle := range map[string]func(*rig){
-		"during a promise":   func(r *rig) { r.ask(entries(2, "b")); r.pass(rigPromise - 1) },
-		"under a register":   func(r *rig) { r.grant(notHeld) },
-		"at the start":       func(r *rig) { r.fence.startupHold = true },
-		"to a barred node":   func(r *rig) { r.fence.fenceOut("a copy") },
-		"after the pair end": func(r *rig) { r.peers = []string{"a", "b", "c"} },
+		"during a promise":             func(r *rig) { r.ask(entries(2, "b")); r.pass(rigPromise - 1) },
+		"under a register":             func(r *rig) { r.grant(notHeld) },
+		"at the start":                 func(r *rig) { r.fence.startupHold = true },
+		"to a node that is fenced out": func(r *rig) { r.fence.fenceOut("a copy") },
+		"after the pair end":           func(r *rig) { r.peers = []string{"a", "b", "c"} },
 	} {
 		r := newPairRig(t, heldOnLAN)
 		if obstacle(r); r.fence.leaseFromLAN(r.now(), true) {
@@ -191,7 +191,7 @@ func TestShunnedLeaderDoesNotRenewThePromise(t *testing.T) {
 	if a := r.ask(entries(2, "b")); !errors.Is(a.Error, errShunned) {
 		t.Errorf("an append: %+v", a)
 	}
-	if got := r.beaten(2, "b"); got.Verdict != beat.Failed {
+	if got := r.receiveBeat(2, "b"); got.Verdict != beat.Failed {
 		t.Errorf("a beat: %+v", got)
 	}
 	if r.fence.leaseFromLAN(r.now(), true) {

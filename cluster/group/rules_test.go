@@ -46,7 +46,7 @@ package group
 //	released term bound again by heartbeats    lease.TestReleaseEndsThePromiseOfItsTerm
 //	failed hand-over, voters still free        TestLeaseReturnsAfterAFailedHandOverOnlyWithNewPromises
 //	release that arrives after its rebind      lease.TestWithdrawnReleaseDoesNotEndAPromise
-//	answer to an earlier rebind                lease.TestLedgerNeedsNewPromisesAfterARelease
+//	answer to an earlier renewal               lease.TestLeaseNeedsNewPromisesAfterARelease
 //	older release frees a restarted voter      TestOldReleaseDoesNotEndARestartedVotersPromise
 //	release by who does not lead               cluster.TestHostileMemberIsContained, lease.TestOnlyTheTermsLeaderEndsAPromise
 //	vote counted without a promise             TestVoteGivesALeaseOnlyIfItCarriesAPromise, TestVoteInAHandOverCarriesAPromise
@@ -56,7 +56,7 @@ package group
 // Heartbeat timeouts that change (rules_timing_test.go)
 //
 //	changed heartbeat timeout                  TestHeartbeatChangePromisesTheLongerAndCountsTheShorterTimeout
-//	longer promise, heard before it was made   TestLongerLeaseNeedsAcknowledgementsSentAfterTheChange, lease.TestLedgerUsesTheLengthInForceAtSendTime
+//	longer promise, heard before it was made   TestLongerLeaseNeedsAcknowledgementsSentAfterTheChange, lease.TestLeaseUsesTheLengthInForceAtSendTime
 //	restarted voter promises the shorter one   TestShorterPromiseWaitsForLongerLeases, found by the model
 //	evidence taken before the log was applied  TestNewLeaderUsesTheLeaseLengthOfItsCommittedState
 //	older state puts a shorter promise back    TestTimingFollowsTheNewestState, TestLogReplayDoesNotShortenThePromise

@@ -205,7 +205,7 @@ func TestFencedOutNodeNeitherCampaignsNorAcknowledges(t *testing.T) {
 		t.Error("agreed to what a leader asked")
 	}
 	// Each of the fence's answers by itself: one that was on its way through Raft when the
-	// node was barred has passed those before.
+	// node was fenced out has passed those before.
 	r.pass(10 * rigPromise)
 	leaves, _ := r.fence.grants(7, "c", false)
 	for what, yes := range map[string]bool{
@@ -217,7 +217,7 @@ func TestFencedOutNodeNeitherCampaignsNorAcknowledges(t *testing.T) {
 		"is free after a release": func() bool { r.fence.releaseReceived(9, 2); return r.fence.promiseLeft("c") <= 0 }(),
 	} {
 		if yes {
-			t.Errorf("barred, and %s", what)
+			t.Errorf("fenced out, and %s", what)
 		}
 	}
 }

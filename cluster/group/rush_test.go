@@ -26,8 +26,8 @@ func TestTakeoverComesBeforeOtherWork(t *testing.T) {
 		target.rush.Extend(otherGroups)
 		done := s.handOver(owner, others[0])
 		s.advance(otherGroups - time.Millisecond)
-		if standing := target.group.Status(); standing.LeaseUntil <= others[0].now() {
-			t.Errorf("no lease: %+v", standing)
+		if status := target.group.Status(); status.LeaseUntil <= others[0].now() {
+			t.Errorf("no lease: %+v", status)
 		}
 		check("during the takeover", false)
 		s.advance(otherGroups)
@@ -48,8 +48,8 @@ func TestFirstAppendYieldsToTheTakeover(t *testing.T) {
 		target.rush.Extend(length)
 		done := s.handOver(owner, others[0])
 		s.advance(length / 5)
-		if standing := target.group.Status(); standing.LeaseUntil <= others[0].now() || appended() {
-			t.Errorf("early in the lease: %+v, appended %t", standing, appended())
+		if status := target.group.Status(); status.LeaseUntil <= others[0].now() || appended() {
+			t.Errorf("early in the lease: %+v, appended %t", status, appended())
 		}
 		if s.advance(length / 5); !appended() {
 			t.Error("the append waits for more than a quarter of the lease")

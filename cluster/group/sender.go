@@ -29,9 +29,9 @@ func nodeOf(key string) string {
 	return id
 }
 
-// speakerOf returns the sender of a request. For a request that did not come from the network, it
+// senderOf returns the sender of a request. For a request that did not come from the network, it
 // uses id, which is from the header.
-func speakerOf(rpc raft.RPC, id []byte) Sender {
+func senderOf(rpc raft.RPC, id []byte) Sender {
 	if s, ok := rpc.Reader.(*senderReader); ok {
 		return s.from
 	}

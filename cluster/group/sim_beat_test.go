@@ -54,7 +54,7 @@ func (c *simConn) exchange(b []byte) {
 		if seat == nil {
 			return beat.Result{Verdict: beat.Failed, Why: "no such group here"}
 		}
-		return seat.group.HandleHeartbeat(c.from.speaker(), c.from.address, l.Term)
+		return seat.group.HandleHeartbeat(c.from.sender(), c.from.address, l.Term)
 	})
 	if err != nil || !n.carry(c.to, c.from) {
 		return

@@ -263,7 +263,7 @@ func request[Req, Resp any](t *simTransport, target raft.ServerAddress, req *Req
 	}
 	send := func() (any, error) {
 		return t.seat.call(context.Background(), string(target), func(to *simSeat) (any, error) {
-			return to.trans.deliver(t.seat.proc.speaker(), &sent, bytes.NewReader(data))
+			return to.trans.deliver(t.seat.proc.sender(), &sent, bytes.NewReader(data))
 		})
 	}
 	t.seat.proc.host.net.sendAgain(t.seat.proc, string(target), &sent, send)
@@ -335,7 +335,7 @@ type simPeers struct{ seat *simSeat }
 
 func (p simPeers) CallPrepare(ctx context.Context, _, address string, r Release) error {
 	_, err := p.seat.call(ctx, address, func(to *simSeat) (any, error) {
-		if !to.group.fence.isLeader(r.Term, p.seat.proc.speaker().Key()) {
+		if !to.group.fence.isLeader(r.Term, p.seat.proc.sender().Key()) {
 			return nil, state.Refuse(state.CodeNotLeader, "", "this voter does not follow the sender")
 		}
 		return nil, to.group.HandlePrepare(r)
@@ -349,7 +349,7 @@ func (p simPeers) CallGiveUp(ctx context.Context, id, address string, r Release)
 
 func (p simPeers) CallRelease(ctx context.Context, _, address string, r Release) error {
 	_, err := p.seat.call(ctx, address, func(to *simSeat) (any, error) {
-		if !to.group.fence.isLeader(r.Term, p.seat.proc.speaker().Key()) {
+		if !to.group.fence.isLeader(r.Term, p.seat.proc.sender().Key()) {
 			return nil, state.Refuse(state.CodeNotLeader, "", "this voter does not follow the sender")
 		}
 		return nil, to.group.HandleRelease(r)
@@ -357,12 +357,12 @@ func (p simPeers) CallRelease(ctx context.Context, _, address string, r Release)
 	return err
 }
 
-func (p simPeers) CallRebind(ctx context.Context, _, address string, r Release) error {
+func (p simPeers) CallRenewal(ctx context.Context, _, address string, r Release) error {
 	_, err := p.seat.call(ctx, address, func(to *simSeat) (any, error) {
-		if !to.group.fence.isLeader(r.Term, p.seat.proc.speaker().Key()) {
+		if !to.group.fence.isLeader(r.Term, p.seat.proc.sender().Key()) {
 			return nil, state.Refuse(state.CodeNotLeader, "", "this voter does not follow the sender")
 		}
-		if !to.group.HandleRenewal(r, p.seat.proc.speaker().Key()) {
+		if !to.group.HandleRenewal(r, p.seat.proc.sender().Key()) {
 			return nil, state.Refuse(state.CodeNotLeader, "", "this voter has taken part in a later term")
 		}
 		return nil, nil

@@ -253,8 +253,8 @@ func (s *simSeat) letGo(ctx context.Context, known *state.State, list uint64) {
 	if version == 0 || without != ownersWord && !s.released(version, known.LeavingAddresses(s.id)) {
 		return
 	}
-	standing := s.group.Status()
-	if !standing.Leading {
+	status := s.group.Status()
+	if !status.Leading {
 		return
 	}
 	free := state.Command{Free: &state.FreeCommand{Group: s.id, Version: version}}
@@ -265,7 +265,7 @@ func (s *simSeat) letGo(ctx context.Context, known *state.State, list uint64) {
 	_, address := s.proc.group.Leader()
 	// An error is a word that was not heard, or that is not news.
 	_, _ = s.call(ctx, address, func(to *simSeat) (any, error) {
-		if !to.group.Follows(standing.Term, s.proc.speaker().Key()) {
+		if !to.group.Follows(status.Term, s.proc.sender().Key()) {
 			return nil, state.Refuse(state.CodeNotLeader, "", "this node does not follow the sender")
 		}
 		return nil, to.proc.freed(ctx, free)

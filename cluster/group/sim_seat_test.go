@@ -149,19 +149,19 @@ func (s *simSeat) turn() (next time.Duration) {
 		list, version = s.list()
 		s.dawdle()
 	}
-	standing := s.group.Status()
+	status := s.group.Status()
 	if without != listAfterLease {
 		s.dawdle()
 		list, version = s.list()
 	}
 	next = time.Second
-	left := standing.LeaseUntil - s.proc.host.now()
-	owns := standing.Leading && left > 0
-	if owns && !s.openIn(standing.Term) && without != straysFirst && len(s.kept.strays(list)) > 0 {
+	left := status.LeaseUntil - s.proc.host.now()
+	owns := status.Leading && left > 0
+	if owns && !s.openIn(status.Term) && without != straysFirst && len(s.kept.strays(list)) > 0 {
 		owns, next = false, time.Millisecond
 	}
 	if owns {
-		s.openGate(standing.Term)
+		s.openGate(status.Term)
 		next = min(next, left+time.Millisecond)
 	} else {
 		s.shutGate()

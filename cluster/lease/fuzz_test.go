@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// FuzzLedger gives a ledger any sequence of calls and compares it with a record
+// FuzzAcks gives Acks any sequence of calls and compares it with a record
 // of everything that was said: the end of a lease never lies behind the
 // q-th latest end that good evidence supports.
-func FuzzLedger(f *testing.F) {
+func FuzzAcks(f *testing.F) {
 	f.Add([]byte{0, 3, 1, 50, 0, 3, 2, 60, 4, 3, 3, 0})
 	f.Add([]byte{0, 3, 1, 50, 2, 3, 0, 0, 3, 3, 1, 1, 0, 3, 1, 70, 1, 3, 0, 0})
 	f.Fuzz(func(t *testing.T, program []byte) {

@@ -52,7 +52,7 @@ func TestLeaseNeedsAMajorityOfVoters(t *testing.T) {
 	}
 }
 
-func TestLedgerIgnoresOlderTermsAndOlderAcknowledgements(t *testing.T) {
+func TestLeaseIgnoresOlderTermsAndOlderAcknowledgements(t *testing.T) {
 	voters := []string{"a", "b", "c"}
 	until := func(l *Acks, term uint64) time.Duration { return l.Until(term, 100*ms, "a", voters, 90*ms) }
 	var l Acks
@@ -89,7 +89,7 @@ func TestLedgerIgnoresOlderTermsAndOlderAcknowledgements(t *testing.T) {
 }
 
 // A changed promise counts only with what was heard under it.
-func TestLedgerUsesTheLengthInForceAtSendTime(t *testing.T) {
+func TestLeaseUsesTheLengthInForceAtSendTime(t *testing.T) {
 	voters := []string{"a", "b", "c"}
 	var l Acks
 	until := func(now, length time.Duration) time.Duration { return l.Until(3, now, "a", voters, length) }
@@ -120,7 +120,7 @@ func TestLedgerUsesTheLengthInForceAtSendTime(t *testing.T) {
 	}
 }
 
-func TestLedgerNeedsNewPromisesAfterARelease(t *testing.T) {
+func TestLeaseNeedsNewPromisesAfterARelease(t *testing.T) {
 	voters := []string{"a", "b", "c"}
 	var l Acks
 	l.Acknowledge(3, "b", 50*ms, 90*ms)

@@ -112,7 +112,7 @@ func (r *Leftovers) expiring() bool {
 	})
 }
 
-// Remove is like Cleanup, for the seized state.
+// Remove is like Cleanup, for these leftovers.
 func (r *Leftovers) Remove() error {
 	return cleanup(r.opts, r.one, r.ns, r.nl, map[string]bool{r.opts.Instance: true})
 }

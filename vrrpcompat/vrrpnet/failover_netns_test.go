@@ -249,7 +249,7 @@ func TestHybridMembersLookLikeOneMasterToKeepalived(t *testing.T) {
 		own = append(own, h.Addr4(netlab.Front))
 	}
 	for _, r := range rs {
-		r.do(order{Router: "r", Do: "fellows", Addrs: own})
+		r.do(order{Router: "r", Do: "members", Addrs: own})
 	}
 	ka, err := l.StartKeepalived(l.Node(2), keepalivedGlobals+instance(53, 100, 3, interval, l.VIP4(153)))
 	if err != nil {
@@ -266,18 +266,18 @@ func TestHybridMembersLookLikeOneMasterToKeepalived(t *testing.T) {
 		})
 	}
 	// The owner takes over at once: it is better.
-	if s := rs[0].do(order{Router: "r", Do: "entitle"}); s.State != vrrpcompat.Master || !s.Entitled {
+	if s := rs[0].do(order{Router: "r", Do: "become-owner"}); s.State != vrrpcompat.Master || !s.Entitled {
 		t.Fatalf("%v: %s", s.State, s.Reason)
 	}
 	w.settle(53, own[0], interval)
 
 	// Handed over: the peer hears the one after the other, and nothing between.
 	from := time.Now()
-	s := rs[0].do(order{Router: "r", Do: "disentitle", HandedOver: true})
+	s := rs[0].do(order{Router: "r", Do: "leave-owner", HandedOver: true})
 	if n := len(s.Told); n == 0 || s.State != vrrpcompat.Backup || s.Told[n-1].At.Before(from) {
 		t.Errorf("%v, told %+v", s.State, s.Told)
 	}
-	if s := rs[1].do(order{Router: "r", Do: "entitle", Fellow: true}); s.State != vrrpcompat.Master {
+	if s := rs[1].do(order{Router: "r", Do: "become-owner", Member: true}); s.State != vrrpcompat.Master {
 		t.Fatalf("%v: %s", s.State, s.Reason)
 	}
 	w.settle(53, own[1], interval)
@@ -292,7 +292,7 @@ func TestHybridMembersLookLikeOneMasterToKeepalived(t *testing.T) {
 		}
 	}
 	// Lost without a successor: the peer takes over in its skew time.
-	s = rs[1].do(order{Router: "r", Do: "disentitle"})
+	s = rs[1].do(order{Router: "r", Do: "leave-owner"})
 	last := w.first(53, own[1], "to say that it leaves", func(s seen) bool { return s.priority() == 0 })
 	w.first(53, peer, "the peer to take over", func(s seen) bool { return s.at.After(last.at) })
 	netlab.MustWait(t, 10*time.Second, "keepalived to have heard it", logged(ka, "Backup received priority 0 advertisement"))
@@ -327,8 +327,8 @@ func TestDuplicateSpeakersAreDetected(t *testing.T) {
 		rs = append(rs, startRouters(t, l, h, map[string]routerConfig{"member": member, "same": same}))
 	}
 	for _, r := range rs {
-		r.do(order{Router: "member", Do: "fellows", Addrs: both})
-		r.do(order{Router: "member", Do: "entitle", Fellow: true})
+		r.do(order{Router: "member", Do: "members", Addrs: both})
+		r.do(order{Router: "member", Do: "become-owner", Member: true})
 	}
 	for i, r := range rs {
 		s := r.wait("member", "to name the other", func(s report) error {

@@ -59,9 +59,9 @@ type routerConfig struct {
 // state after it.
 type order struct {
 	Router     string
-	Do         string // status, priority, entitle, disentitle, shutdown, startup, fellows, addresses
+	Do         string // status, priority, become-owner, leave-owner, shutdown, startup, members, addresses
 	Priority   uint8
-	Fellow     bool
+	Member     bool
 	HandedOver bool
 	Addrs      []netip.Addr
 }
@@ -156,15 +156,15 @@ func (t testRouter) do(o order) report {
 	switch o.Do {
 	case "priority":
 		t.r.SetPriority(o.Priority)
-	case "entitle":
-		t.r.BecomeOwner(o.Fellow)
-	case "disentitle":
+	case "become-owner":
+		t.r.BecomeOwner(o.Member)
+	case "leave-owner":
 		t.r.LeaveOwner(o.HandedOver)
 	case "shutdown":
 		t.r.Shutdown()
 	case "startup":
 		t.r.Startup()
-	case "fellows":
+	case "members":
 		t.r.SetMembers(o.Addrs)
 	case "addresses":
 		if err := t.r.SetAddresses(o.Addrs); err != nil {

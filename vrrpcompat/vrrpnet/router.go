@@ -241,15 +241,15 @@ func (r *Router) options() Options {
 	return o
 }
 
-// BecomeOwner tells a hybrid router that Raft has made this node the owner. fellow is true if the last
+// BecomeOwner tells a hybrid router that Raft has made this node the owner. member is true if the last
 // master heard is known to be a cluster member. See [vrrpcompat.Machine.BecomeOwner].
-func (r *Router) BecomeOwner(fellow bool) {
+func (r *Router) BecomeOwner(member bool) {
 	r.step(func(now time.Duration) []vrrpcompat.Action {
 		if !r.m.Entitled() {
 			r.notify()
 		}
 		r.receiveAll() // learn the current master first
-		return r.m.BecomeOwner(now, fellow)
+		return r.m.BecomeOwner(now, member)
 	})
 }
 

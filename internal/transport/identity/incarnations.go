@@ -409,7 +409,7 @@ func (h *Incarnations) FencedOut(id, boot string) *Finding {
 	if v == nil {
 		return nil
 	}
-	return h.barredLocked(id, v, boot)
+	return h.fencedOutLocked(id, v, boot)
 }
 
 const (
@@ -417,7 +417,7 @@ const (
 	hintBack    = `stop its daemon, clear its data directory, and paste there the line that a member prints for: raftvip token create --replace`
 )
 
-func (h *Incarnations) barredLocked(id string, v *identity, boot string) *Finding {
+func (h *Incarnations) fencedOutLocked(id string, v *identity, boot string) *Finding {
 	if boot == "" {
 		boot = v.newest()
 	}
@@ -450,14 +450,14 @@ func (h *Incarnations) Findings() []Finding {
 	defer h.mu.Unlock()
 	var out []Finding
 	for _, id := range slices.Sorted(maps.Keys(h.ids)) {
-		if f := h.barredLocked(id, h.ids[id], ""); f != nil {
+		if f := h.fencedOutLocked(id, h.ids[id], ""); f != nil {
 			out = append(out, *f)
 			continue
 		}
 		if id != h.self {
 			continue
 		}
-		if f := h.barredLocked(id, h.ids[id], h.Run.Boot); f != nil {
+		if f := h.fencedOutLocked(id, h.ids[id], h.Run.Boot); f != nil {
 			out = append(out, *f)
 		}
 	}

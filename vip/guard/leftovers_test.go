@@ -148,10 +148,10 @@ func TestAwaitReturnsWhenTheDeadProcessesLeaseEnds(t *testing.T) {
 			}
 			defer r.Close()
 			if _, err := OpenLeftovers(Options{}); !errors.Is(err, ErrInUse) {
-				t.Errorf("seized twice: %v", err)
+				t.Errorf("opened twice: %v", err)
 			}
 			if _, err := Open(Options{Kind: Off}); !errors.Is(err, ErrInUse) {
-				t.Errorf("opened what is seized: %v", err)
+				t.Errorf("opened a guard beside open leftovers: %v", err)
 			}
 			ended, end := context.WithCancel(t.Context())
 			end()
