@@ -354,3 +354,13 @@ func (s *State) list(l ListCommand) error {
 func (c Command) inGroup() bool {
 	return c.List != nil || c.Move != nil || c.Note != nil || c.Raise != nil
 }
+
+// HoldingGroup returns the name of the group that may own an address now. to is the group that the
+// address is assigned to.
+func (s *State) HoldingGroup(key netip.Addr, to string) string {
+	h, ok := s.Holders[key]
+	if !ok || h.Leaving == 0 {
+		return to
+	}
+	return cmp.Or(s.GroupName(h.Group), to)
+}

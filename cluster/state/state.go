@@ -276,3 +276,11 @@ func (s *State) VirtualAddresses() []netip.Addr {
 // DefaultGroup is the Raft group that holds the replicated state. It also owns every instance that
 // names no other group.
 const DefaultGroup = "default"
+
+// NodeNames returns the names of the members, sorted.
+func (s *State) NodeNames() (names []string) {
+	for _, n := range s.SortedNodes() {
+		names = append(names, n.Name)
+	}
+	return names
+}

@@ -117,3 +117,6 @@ type TiebreakProblem struct {
 	// Awaits names the nodes whose start would explain the problem. Such a problem ends by itself.
 	Awaits []string `json:"awaits,omitempty"`
 }
+
+// HasThirdVote reports whether the cluster is a pair in which one node can be a majority. t may be nil.
+func (t *Tiebreak) HasThirdVote() bool { return t != nil && len(t.Nodes) > 0 }

@@ -90,7 +90,7 @@ func recoverFromBackup(cmd *cobra.Command, g *globals, n *nodeFlags, file string
 backup are lost. The members in the backup (%s) are removed from the cluster.
 
 THIS IS WRONG while any of them is running: two machines would serve the addresses.
-`, file, b.ClusterID, b.Node, ago(time.Now(), b.Made), n.name, display.Count(len(s.VirtualAddresses()), "address"), strings.Join(server.NodeNames(s), ", "))
+`, file, b.ClusterID, b.Node, ago(time.Now(), b.Made), n.name, display.Count(len(s.VirtualAddresses()), "address"), strings.Join(s.NodeNames(), ", "))
 	if !known {
 		fmt.Fprintln(w, "\nwarning: this node does not have the cluster's secret. The cluster gets a new secret and a new ID, and its\njoin tokens become invalid. Former members that come back NEVER LEARN of this recovery: keep them off, or\nclear their data directories.")
 	}

@@ -6,8 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/transport/identity"
 )
 
@@ -78,9 +80,7 @@ func TestStatusShowsAnIdentityProblemOnce(t *testing.T) {
 		Groups:   []api.Group{{Name: "default", Unknown: true, Why: text}},
 		Nodes:    []api.Node{{Name: "lb2", ID: "id2", Alive: true, Why: "fault: " + text}},
 	}
-	var found verdict.List
-	found.Add(verdict.LogFault, "lb2", "this node does not take part: %s", text)
-	verdict.Judge(&st, time.Now(), found)
+	verdict.Judge(&st, time.Now(), &verdict.Facts{State: state.New(), File: &config.Config{}, LogFaults: []string{"this node does not take part: " + text}})
 	var out strings.Builder
 	if err := printStatus(&out, st, false, true); err != nil {
 		t.Fatal(err)

@@ -206,3 +206,8 @@ func (c *Config) Translated(instances []state.Instance) (out []netip.Addr) {
 	}
 	return out
 }
+
+// OnlyByARP returns the addresses that only ARP moves. It omits link-local addresses, for which there is no other way.
+func (c *Config) OnlyByARP(instances []state.Instance) []netip.Addr {
+	return slices.DeleteFunc(c.Delivered(instances, ByARP), netip.Addr.IsLinkLocalUnicast)
+}

@@ -2,7 +2,6 @@ package server
 
 import (
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/health"
@@ -17,17 +16,6 @@ func cardFindings(s *state.State, reports map[string]health.Seen) []cards.Findin
 		}
 	}
 	return cards.Describe(nodes...)
-}
-
-// findSplitVotes reports the layout that is bad at every site.
-func findSplitVotes(found *verdict.List, s *state.State, reports map[string]health.Seen) {
-	for _, f := range cardFindings(s, reports) {
-		if f.Kind != cards.SplitVotes {
-			continue
-		}
-		p := found.Add(verdict.CardLayout, "", "%s", f.Text)
-		p.Interface, p.Fix = f.Interface, hint.Plain(f.Fix)
-	}
 }
 
 // addCardRisks is only for doctor, because a site may have the other layouts on purpose.

@@ -199,7 +199,7 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	if fault := srv.Node.DiskHealth().Fault; fault != "" {
 		f.FsyncError = display.Clean(fault)
 	}
-	f.Routed = isRouted(srv.Node.LastKnownState()) || len(onlyByARP(srv.File.Config(), srv.Node.LastKnownState().Instances)) == 0 && !srv.File.Config().OnlyARP()
+	f.Routed = isRouted(srv.Node.LastKnownState()) || len(srv.File.Config().OnlyByARP(srv.Node.LastKnownState().Instances)) == 0 && !srv.File.Config().OnlyARP()
 	f.OnLoopback = len(srv.File.Config().Delivered(srv.Node.LastKnownState().Instances, config.ByProvider)) > 0
 	addOwnProblems(&f, st)
 	if err == nil && srv.Resolver != nil {

@@ -2,12 +2,15 @@ package server
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/verdict"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/health"
 	"github.com/raftvip/raftvip/internal/network/advertise"
 	"github.com/raftvip/raftvip/internal/network/clientpath"
@@ -53,17 +56,28 @@ func TestDifferentLANs(t *testing.T) {
 			{"lb1", "10.0.12.1", has(on("lb3", "10.0.13.1"))}, {"lb2", "10.0.23.2", has(on("lb1", "10.0.12.2"))}, {"lb3", "10.0.13.3", has(on("lb2", "10.0.23.3"))},
 		}},
 	} {
-		s, reports := &state.State{Nodes: map[string]state.NodeRecord{}}, map[string]health.Seen{}
+		s := &state.State{Nodes: map[string]state.NodeRecord{}}
+		facts := verdict.Facts{State: s}
 		for _, n := range c.nodes {
 			s.Nodes[n.name] = state.NodeRecord{ID: n.name, Name: n.name, Address: advertise.WithPort(n.advertises), Witness: n.name == "witness"}
-			reports[n.name] = health.Seen{Known: true, NodeReport: health.NodeReport{Path: n.report}}
+			facts.Members = append(facts.Members, memberFacts(s.Nodes[n.name], health.Seen{Known: true, NodeReport: health.NodeReport{Path: n.report}}))
 		}
-		var found verdict.List
-		findPathProblems(&found, s, reports)
+		found := problemsOf(facts)
 		switch {
 		case c.severity == "" && len(found) == 0:
 		case len(found) != 1 || found[0].Severity != c.severity || !strings.Contains(found[0].Fix.String(), c.hint):
 			t.Errorf("%s: %+v, want the severity %q and a hint with %s", name, found, c.severity, c.hint)
 		}
 	}
+}
+
+// problemsOf returns the problems that facts add to those of an empty status.
+func problemsOf(f verdict.Facts) []api.Problem {
+	var without, with api.Status
+	f.File = &config.Config{}
+	verdict.Judge(&without, time.Now(), nil)
+	verdict.Judge(&with, time.Now(), &f)
+	return slices.DeleteFunc(with.Problems, func(p api.Problem) bool {
+		return slices.ContainsFunc(without.Problems, func(o api.Problem) bool { return o.Code == p.Code })
+	})
 }

@@ -90,15 +90,7 @@ func (srv *Server) peers(_ context.Context, in api.PeersRequest) (api.Done, erro
 }
 
 func noNode(s *state.State, name string) error {
-	return state.Refuse(state.CodeNotFound, "the nodes are: "+strings.Join(NodeNames(s), ", "), "no node %s", name)
-}
-
-// NodeNames returns the names of the members, sorted.
-func NodeNames(s *state.State) (names []string) {
-	for _, n := range s.SortedNodes() {
-		names = append(names, n.Name)
-	}
-	return names
+	return state.Refuse(state.CodeNotFound, "the nodes are: "+strings.Join(s.NodeNames(), ", "), "no node %s", name)
 }
 
 // ofGroups names groups in a sentence, where there are others than the default one.

@@ -175,7 +175,7 @@ func (srv *Server) viewNow(t GroupView, standing group.Status, ask func(leader s
 		searched: srv.Quorum.leaderless(boottime.Now()),
 	}
 	in.quorum, in.noneCan = srv.Quorum.state()
-	in.noneCan = in.noneCan && !hasThirdVote(srv.tiebreak()) // the peer may be a majority by itself
+	in.noneCan = in.noneCan && !srv.tiebreak().HasThirdVote() // the peer may be a majority by itself
 	if f := srv.Node.FencedOut(); f != nil && f.Kind == identity.FindingSuperseded {
 		in.outdated = f.Text
 	}

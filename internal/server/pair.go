@@ -44,9 +44,6 @@ func (srv *Server) tiebreak() *api.Tiebreak {
 	return srv.Tiebreaker.Status()
 }
 
-// hasThirdVote reports whether the cluster is a pair in which one node can be a majority.
-func hasThirdVote(t *api.Tiebreak) bool { return t != nil && len(t.Nodes) > 0 }
-
 // viewWithoutPeer corrects the view of a group that has no owner here, while the peer is away.
 func (srv *Server) viewWithoutPeer(t GroupView, seen ownershipView) ownershipView {
 	tiebreak := srv.tiebreak()
@@ -174,3 +171,9 @@ func (srv *Server) refuseAlone() *state.Refusal {
 	}
 	return state.Refuse(state.CodeNoLeader, t.Problems[0].Fix.String(), "the cluster cannot be changed now: %s", display.Line(t.Problems[0].What))
 }
+
+// isRouted reports whether a master hook directs the clients of a pair.
+func isRouted(s *state.State) bool { return s.Pair.Tiebreak.Mode == state.TiebreakRouted }
+
+// filtersARP reports whether the test of the tie-breaker has shown that the network does.
+func filtersARP(t *api.Tiebreak) bool { return t != nil && t.FiltersARP }

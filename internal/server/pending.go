@@ -10,8 +10,6 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/api/hint"
-	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -142,16 +140,6 @@ func (srv *Server) explain(o objection) *api.PendingRemoval {
 		}
 	}
 	return p
-}
-
-// findPendingRemovals reports each node whose edit waits for another file. The addresses are served meanwhile.
-func (srv *Server) findPendingRemovals(found *verdict.List, s *state.State) {
-	all := srv.Reports.Seen()
-	for _, n := range s.SortedNodes() {
-		if p := all[n.ID].Removal; p != nil {
-			found.Add(verdict.RemovalPending, n.Name, "a removal on %s waits: %s", n.Name, display.Clean(p.What)).Fix = hint.Plain(display.Clean(p.Fix))
-		}
-	}
 }
 
 // describeRemovals names the addresses that would go, or else the first instance that would change.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/api/hint"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/policy/cause"
@@ -30,11 +30,6 @@ const (
 	// remindEvery is how often a node says again that there is no quorum.
 	remindEvery = time.Minute
 )
-
-// noQuorumFix is what to do when there is no quorum.
-var noQuorumFix = hint.Plain("to get the addresses back, start the missing nodes; if they run, see their status, or give their new addresses to raftvip node peers; " +
-	"only if they are off and stay off, run raftvip recover (about 20 s; they must then join again); " +
-	"next time, let one leave first, or use VRRP (docs/recovery.md#the-last-of-three)")
 
 // A QuorumWatch logs, on every remaining node and once per change, that the cluster has no quorum
 // and which voters are missing.
@@ -129,7 +124,7 @@ func (q *QuorumWatch) saw(now time.Duration, wall time.Time, s quorumPoll) {
 		q.logged, q.shown, q.loggedAt, q.noneCan = text, s.plain(), now, s.noneCan()
 		attrs := []any{"without_a_leader_for", owner.RoundTime(now - q.since)}
 		if s.lost() {
-			attrs = append(attrs, "hint", cmp.Or(s.fix, noQuorumFix.String()))
+			attrs = append(attrs, "hint", cmp.Or(s.fix, verdict.NoQuorumFix.String()))
 		}
 		q.log.Warn(text, attrs...)
 	}

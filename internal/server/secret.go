@@ -9,10 +9,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/api/hint"
-	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/transport/pki"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -50,49 +47,6 @@ func (srv *Server) rotateSecret(ctx context.Context, in api.RotateRequest) (api.
 		if wait.Sleep(ctx, settlePoll) != nil {
 			return out, state.Refuse(state.CodeUncertain, `start or remove any node that is down; the rotation then continues automatically`, "the old secret is still accepted: the rotation waits for %s", waits)
 		}
-	}
-}
-
-// findTrustProblems say what an operator has to do about the secret and the certificate.
-func (srv *Server) findTrustProblems(found *verdict.List, s *state.State) {
-	here := srv.Node.Self().Name
-	if s.Secret.Rotating {
-		if waits := srv.Node.RotationWaits(s.Secret.Fingerprint); waits != "" {
-			found.Add(verdict.RotationPending, "", "the old secret is still accepted, and no node can join: the rotation waits for %s", waits)
-		}
-	}
-	if path, secret := srv.File.Config().Raft.SecretFile, srv.Node.Secret(); path != "" && secret.Generation() > 0 {
-		if written, err := pki.ReadSecretFile(path); err == nil && written != secret {
-			found.Add(verdict.SecretFileStale, here, "secret_file is out of date, so this node could not rejoin after losing its data directory").Fix = hint.Run("to update it, in a root shell, run", "raftvip secret show > "+path)
-		}
-	}
-	own, now := srv.Node.External(), time.Now()
-	expiry := pki.Overdue(own, now)
-	if err := own.Check(here, now); err != nil && !expiry.Refused {
-		found.Add(verdict.CertInvalid, here, "the certificate of %s is not valid (%s)", here, err)
-	}
-	findExpiry(found, here, expiry, now)
-	reports := srv.Reports.Seen()
-	for _, n := range s.SortedNodes() {
-		if n.Name != here {
-			findExpiry(found, n.Name, reports[n.ID].Certificate, now)
-		}
-	}
-}
-
-func findExpiry(found *verdict.List, node string, e pki.Expiry, now time.Time) {
-	what := "the certificate of " + node
-	if e.Authority {
-		what = "the certificate authority of " + node
-	}
-	switch {
-	case e.At.IsZero():
-	case e.Refused:
-		found.Add(verdict.CertInvalid, node, "%s is not valid after %s, so that node can open no new connection", what, display.UTC(e.At))
-	case now.After(e.At):
-		found.Add(verdict.CertExpiring, node, "%s expired at %s", what, display.UTC(e.At))
-	default:
-		found.Add(verdict.CertExpiring, node, "%s expires at %s", what, display.UTC(e.At))
 	}
 }
 

@@ -9,10 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/api/hint"
-	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/doctor"
@@ -75,45 +72,6 @@ func (srv *Server) serviceStop(ctx context.Context, in api.ServiceStopRequest) (
 		srv.Services.Release(in.Service)
 	}
 	return out, nil
-}
-
-// findServiceProblems names what would let a dead service pass unnoticed.
-func (srv *Server) findServiceProblems(found *verdict.List, s *state.State) {
-	srv.findFailedServers(found, s)
-	if !slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return len(srv.servicesOf(t)) > 0 }) {
-		return
-	}
-	srv.findWrappers(found, s)
-}
-
-// findFailedServers names the untracked services that a node would need as the owner, and that have failed there.
-func (srv *Server) findFailedServers(found *verdict.List, s *state.State) {
-	reports := srv.Reports.Seen()
-	for _, n := range s.SortedNodes() {
-		for _, t := range srv.Daemon.Groups() {
-			for _, b := range reports[n.ID].In(t.ID).Untracked.Failed {
-				if alive(reports[n.ID]) && state.CheckService(b.Service) == nil { // the name goes into a command
-					found.AddFailedServer(n.Name, b.Service, b.Addr).Groups = []string{t.Name}
-				}
-			}
-		}
-	}
-}
-
-// findWrappers names the tracked units that only start others, unless something else would notice the death of their servers.
-func (srv *Server) findWrappers(found *verdict.List, s *state.State) {
-	hasScripts := func(in *config.Instance) bool { return len(in.TrackScripts)+len(in.TrackProcesses) > 0 }
-	if s.Settings.Check != "" || s.Settings.Require != "" || slices.ContainsFunc(srv.File.Config().Instances, hasScripts) {
-		return
-	}
-	names := srv.trackedServices()
-	for _, name := range names {
-		instances := srv.Services.Wrapped(name)
-		if len(instances) > 0 && !tracksAny(names, instances) {
-			why, fix := service.WrapperCaveat(instances)
-			found.Add(verdict.ServiceWrapper, srv.Node.Self().Name, "service %s is a wrapper: %s", name, why).Fix = hint.Plain(fix)
-		}
-	}
 }
 
 func tracksAny(tracked, instances []string) bool {

@@ -3,13 +3,10 @@ package server
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/display"
 	"github.com/raftvip/raftvip/internal/transport/identity"
 )
@@ -109,30 +106,6 @@ func addDiskHealth(nodes []api.Node, reports []cluster.SeenReport) {
 		if i := slices.IndexFunc(nodes, func(n api.Node) bool { return n.ID == r.NodeID }); i >= 0 {
 			nodes[i].DiskFault = cmp.Or(nodes[i].DiskFault, display.Clean(r.Disk.Fault))
 			nodes[i].DiskSync = r.Disk.Sync.Seconds()
-		}
-	}
-}
-
-// findFailoverRisks finds what does no harm now, but would delay or prevent the next failover.
-func findFailoverRisks(found *verdict.List, s *state.State, reports []cluster.SeenReport) {
-	for _, r := range reports {
-		n, member := s.Nodes[r.NodeID]
-		if !member || r.Age >= aliveAge {
-			continue
-		}
-		for _, u := range r.Unheard {
-			other, member := s.Nodes[u.Node]
-			if member && u.Group == "" {
-				found.Add(verdict.PeerUnreachable, n.Name, "%s cannot reach %s, and could not get its vote in a failover", n.Name, other.Name)
-			} else if g, ok := s.Groups[u.Group]; member && ok {
-				found.Add(verdict.AbsentFromGroup, other.Name, "%s does not take part in group %s, and does not count towards its majority", other.Name, g.Name).Groups = []string{g.Name}
-			}
-		}
-		if r.Disk.Fault == "" && r.Disk.Full {
-			found.Add(verdict.DiskFull, n.Name, "the disk of %s is full: failovers work only while the room that raftvip has reserved lasts", n.Name)
-		}
-		if r.Disk.Fault == "" && r.Disk.Sync >= store.SlowSync {
-			found.Add(verdict.SlowDisk, n.Name, "%s has a slow disk: a write takes %s, and delays a failover that needs its vote", n.Name, display.Duration(r.Disk.Sync.Round(10*time.Millisecond)))
 		}
 	}
 }

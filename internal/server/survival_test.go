@@ -75,8 +75,12 @@ func TestFaultsThatPreventAFailoverAreCountedAndReported(t *testing.T) {
 		if got := strings.Join(slices.Sorted(maps.Keys(ableNodes(st, c.silent, reports))), ""); got != c.able {
 			t.Errorf("%s: %s could vote, want %s", c.name, got, c.able)
 		}
-		var found verdict.List
-		findFailoverRisks(&found, s, reports)
+		facts := verdict.Facts{State: s}
+		for _, r := range reports {
+			r.Level = state.FeatureLevel
+			facts.Voting = append(facts.Voting, votingFacts(r))
+		}
+		found := problemsOf(facts)
 		if got := strings.Trim(fmt.Sprint(found), "[]"); !strings.HasPrefix(got, c.warning) || c.warning == "" && got != "" {
 			t.Errorf("%s: warnings %q, want %q", c.name, got, c.warning)
 		}

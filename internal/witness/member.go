@@ -343,7 +343,7 @@ func (m *member) status() api.WitnessCluster {
 	}
 	s, standing := r.Node.State(), r.Node.Group(state.DefaultGroup).Status()
 	out.Address, out.Groups = r.Node.Advertise(), len(r.Node.Groups())
-	out.Members = server.NodeNames(s)
+	out.Members = s.NodeNames()
 	for nodeID, suffrage := range r.Node.Suffrages() {
 		if suffrage == cluster.SuffrageVoter {
 			out.Voters++

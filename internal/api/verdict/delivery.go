@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/api/hint"
 )
 
 // pendingMoves finds the owners that a cloud provider has not confirmed yet.
@@ -31,13 +30,6 @@ func pendingMoves(j *judge) {
 			j.Add(kind, n.Name, "not verified: %s has not confirmed the move of %s to %s; %s", a.Announcer, firstOf(a), n.Name, meanwhile).Groups = groups
 		}
 	}
-}
-
-// AddMisdelivery reports a group of a routed pair whose clients reach only the standby.
-func (l *List) AddMisdelivery(owner, group string) {
-	p := l.Add(deliveredElsewhere, owner, "the network delivers to the standby, not to the owner %s", owner)
-	p.Groups = []string{group}
-	p.Fix = hint.Say(`%s repeats its master hook; if this lasts, check the provider, and "journalctl -u raftvip" on %[1]s`, owner)
 }
 
 // stillAnswers reports whether an earlier holder serves the clients that the provider sends to it.
@@ -73,13 +65,13 @@ func DeliveryOutage(p api.Problem) bool { return p.Code == deliveredElsewhere.co
 
 // doubtOwnOutages is for an owner that would not notice a takeover. Its faults say nothing about the clients of its peer.
 func (j *judge) doubtOwnOutages() {
-	found := j.List
-	j.List = nil
+	found := j.list
+	j.list = nil
 	for _, p := range found {
 		if p.Code == addressDown.code || ServiceOutage(p) {
 			j.Add(ownerUnknown, "", "this node cannot tell whether %s has taken over; %s", j.Tiebreak.Away.Name, p.Text).Groups = p.Groups
 		} else {
-			j.List = append(j.List, p)
+			j.list = append(j.list, p)
 		}
 	}
 }

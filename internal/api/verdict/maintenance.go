@@ -23,9 +23,9 @@ func inMaintenance(n api.Node) bool { return n.Drained && !n.Owner }
 
 // markPlanned marks the problems of drained nodes. The rules mark those that concern the whole cluster.
 func markPlanned(j *judge) {
-	for i, p := range j.List {
+	for i, p := range j.list {
 		if slices.Contains(whileAtWork, kinds[p.Code]) && inMaintenance(j.member(p.Node)) {
-			j.List[i].Planned = true
+			j.list[i].Planned = true
 		}
 	}
 }

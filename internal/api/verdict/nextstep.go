@@ -16,11 +16,11 @@ var removedFix = hint.Plain(state.RemovedRefusal(state.RemovedNode{}).Hint)
 func nextSteps(j *judge) {
 	admitted := slices.IndexFunc(j.Nodes, func(n api.Node) bool { return n.Name != j.Node.Name })
 	wasRemoved := j.Removal != "" && !j.isFencedOff()
-	for i := range j.List {
-		switch p := &j.List[i]; {
+	for i := range j.list {
+		switch p := &j.list[i]; {
 		case wasRemoved && (p.Code == noCluster.code || p.Code == joining.code):
 			p.Fix = removedFix
-		case p.Code == ownerUnknown.code && (NoQuorum.In(j.List) || leftOut.In(j.List)): // their fixes bring the addresses back
+		case p.Code == ownerUnknown.code && (noQuorum.In(j.list) || leftOut.In(j.list)): // their fixes bring the addresses back
 			p.Fix = noFix
 		case (p.Code == ownerUnknown.code || p.Code == noOwner.code) && j.awaitsUndrain(): // the tie-breaker's hint comes first
 			p.Fix = noFix
@@ -67,18 +67,18 @@ func (j *judge) leaderMayBeCutOff(silent api.Node) bool {
 		return failsOnLeader || p.Code == CardLayout.code
 	}
 	leaderOwns := slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.Owner == j.Cluster.Leader })
-	return leaderOwns && (silent.Answers || slices.ContainsFunc(j.List, isSign))
+	return leaderOwns && (silent.Answers || slices.ContainsFunc(j.list, isSign))
 }
 
 // advisesRestart reports whether a problem has the fix of its kind, and that fix restarts the daemon of the problem's node.
 func advisesRestart(p api.Problem) bool {
 	k := kinds[p.Code]
-	return slices.Contains([]*Kind{guardOff, OwnAddressLost, LogOutputLost}, k) && p.Fix == k.fixFor(p.Node)
+	return slices.Contains([]*Kind{guardOff, ownAddressLost, logOutputLost}, k) && p.Fix == k.fixFor(p.Node)
 }
 
 // needsDaemonOf reports whether some address could be silent while the daemon of a node restarts.
 func (j *judge) needsDaemonOf(node string) bool {
-	lacksVotes := slices.ContainsFunc([]*Kind{lastMajority, oneVoter, twoVoters, noReserve, tiebreakUnready}, func(k *Kind) bool { return k.In(j.List) })
+	lacksVotes := slices.ContainsFunc([]*Kind{lastMajority, oneVoter, twoVoters, noReserve, tiebreakUnready}, func(k *Kind) bool { return k.In(j.list) })
 	lacksSuccessor := func(g api.Group) bool {
 		succeeds := func(n api.GroupNode) bool { return n.Name != node && n.Eligible && j.unfit(g, n) == "" }
 		return g.Owner == node && g.NeedsOwner() && !slices.ContainsFunc(g.Nodes, succeeds)

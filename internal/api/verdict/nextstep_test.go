@@ -10,9 +10,9 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 )
 
-func fixOf(t *testing.T, st api.Status, found List, k *Kind) string {
+func fixOf(t *testing.T, st api.Status, found list, k *Kind) string {
 	t.Helper()
-	Judge(&st, time.Now(), found)
+	(&judge{Status: &st, list: found, now: time.Now()}).conclude()
 	at := slices.IndexFunc(st.Problems, func(p api.Problem) bool { return p.Code == k.code })
 	if at < 0 {
 		t.Fatalf("the problems are %s, want %s", codesOf(st), k.code)
@@ -22,7 +22,7 @@ func fixOf(t *testing.T, st api.Status, found List, k *Kind) string {
 
 // A stop of the owner ends all service, unless the silent node can be elected and can own.
 func TestHintStopsTheOwnerOnlyForASuccessor(t *testing.T) {
-	sign := func(k *Kind, node string) (found List) {
+	sign := func(k *Kind, node string) (found list) {
 		found.Add(k, node, "SIGN")
 		return found
 	}
@@ -30,7 +30,7 @@ func TestHintStopsTheOwnerOnlyForASuccessor(t *testing.T) {
 	start := []string{"systemctl start raftvip", replace}
 	stop := slices.Concat(start, []string{"reaches another node", "run on lb1: systemctl stop raftvip", "start it again"})
 	for name, tc := range map[string]struct {
-		found     List
+		found     list
 		answers   bool
 		drained   bool
 		drainedIn []string
@@ -66,9 +66,9 @@ func TestHintSaysFirstThatARestartInterruptsClients(t *testing.T) {
 		"an ineligible standby":  {func(s *api.Status) { s.Groups[0].Nodes[1].Eligible = false }, []string{"lb1"}},
 		"a standby with no role": {func(s *api.Status) { s.Groups[0].Nodes[1] = api.GroupNode{Name: "lb2", Unselected: true} }, []string{"lb1"}},
 	} {
-		for _, k := range []*Kind{guardOff, OwnAddressLost, LogOutputLost} {
+		for _, k := range []*Kind{guardOff, ownAddressLost, logOutputLost} {
 			for _, node := range []string{"lb1", "lb2"} {
-				st, found := healthy(), List{}
+				st, found := healthy(), list{}
 				tc.change(&st)
 				found.Add(k, node, "TEXT")
 				got := fixOf(t, st, found, k)

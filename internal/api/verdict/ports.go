@@ -39,7 +39,7 @@ func OpenOnlyOn(nodes []api.Node, port api.Port) string {
 // BehindTheAddress reports whether a problem can leave clients unserved on a node that answers for the address.
 func BehindTheAddress(p api.Problem) bool {
 	return slices.Contains([]*Kind{
-		ownerServiceDown, serviceDown, ownerPortClosed, portClosed, OwnerPortTranslated, PortTranslated, portUnanswered, NoDefaultRoute,
+		ownerServiceDown, serviceDown, ownerPortClosed, portClosed, ownerPortTranslated, portTranslated, portUnanswered, noDefaultRoute,
 	}, kinds[p.Code])
 }
 

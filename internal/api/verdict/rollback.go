@@ -25,18 +25,18 @@ func rollbacks(j *judge) {
 	case j.Cluster.Leader != "":
 	case 2*len(back) > len(all):
 		effects := []*Kind{noOwner, noneEligible, ownerUnknown, tiebreakUnready}
-		j.List = slices.DeleteFunc(j.List, func(p api.Problem) bool { return slices.Contains(effects, kinds[p.Code]) })
-		for i, p := range j.List {
+		j.list = slices.DeleteFunc(j.list, func(p api.Problem) bool { return slices.Contains(effects, kinds[p.Code]) })
+		for i, p := range j.list {
 			if kinds[p.Code] == identityConflict {
-				j.List[i].Fix = noFix
+				j.list[i].Fix = noFix
 			}
 		}
 		p := j.Add(noOwner, "", "no node can own: %s were rolled back to snapshots", strings.Join(back, " and "))
 		p.Fix = hint.Risk("on one node, run", "raftvip recover --i-know "+strings.Join(all, ","))
 	case isBack(j.Node.ID):
-		for i, p := range j.List {
+		for i, p := range j.list {
 			if kinds[p.Code] == tiebreakUnready {
-				j.List[i].Fix = hint.Plain("see raftvip status on the peer").Risk("if that machine is lost for good, run here", "raftvip recover")
+				j.list[i].Fix = hint.Plain("see raftvip status on the peer").Risk("if that machine is lost for good, run here", "raftvip recover")
 			}
 		}
 	}

@@ -17,7 +17,7 @@ const notInCluster = "this node is not in a cluster: %s"
 func ownership(j *judge) {
 	leaderless := j.Cluster.Leader == "" && !j.Standalone && !slices.ContainsFunc(j.Groups, func(g api.Group) bool { return g.StandIn })
 	if leaderless {
-		j.Add(NoLeader, j.Node.Name, "this node knows no leader")
+		j.Add(noLeader, j.Node.Name, "this node knows no leader")
 	}
 	switch phase := j.unlessFenced(cmp.Or(j.Removal, j.Phase)); {
 	case j.Phase != "" && leaderless:

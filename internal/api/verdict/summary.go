@@ -34,15 +34,15 @@ const (
 // effects has the kinds whose effect does not follow from their severity.
 var effects = map[*Kind]effect{
 	noOwner: stated, noneEligible: stated, twoOwners: stated, addressDown: stated, vrrpAddressDown: stated, ownerUnselected: stated,
-	ownerUnknown: stated, vrrpNoOwner: stated, vrrpOwnerUnknown: stated, vrrpPeerUnselected: stated, OnlyInFile: stated,
+	ownerUnknown: stated, vrrpNoOwner: stated, vrrpOwnerUnknown: stated, vrrpPeerUnselected: stated, onlyInFile: stated,
 	keepalivedBeside: stated,
-	SecondCluster:    contested, strayCopy: contested, addressConflict: contested, deliveredElsewhere: contested,
-	OwnerPortTranslated: partial, ARPIgnored: doubtful, AddressUnanswered: doubtful, moveUnconfirmed: doubtful,
+	secondCluster:    contested, strayCopy: contested, addressConflict: contested, deliveredElsewhere: contested,
+	ownerPortTranslated: partial, arpIgnored: doubtful, addressUnanswered: doubtful, moveUnconfirmed: doubtful,
 }
 
 // doubtfulOnHolder are the kinds that are doubtful on a node that has addresses, and concern only a failover on any other.
 var doubtfulOnHolder = []*Kind{
-	lvsNotRunning, announcerFails, serviceDown, serviceFull, PortTranslated, portClosed, checkFails, masterHookFailed, masterHookPending, FileLacks,
+	lvsNotRunning, announcerFails, serviceDown, serviceFull, portTranslated, portClosed, checkFails, masterHookFailed, masterHookPending, FileLacks,
 }
 
 func (j *judge) effectOf(p api.Problem) effect {
@@ -170,7 +170,7 @@ func Lines(st api.Status, verbose bool) (lines []Line) {
 		if strings.Contains(st.Health.String(), p.Text) {
 			l.Text = ""
 		}
-		if needsNoAction := maintenance != nil && p.Planned || p.Code == NoLeader.code; verbose || !needsNoAction {
+		if needsNoAction := maintenance != nil && p.Planned || p.Code == noLeader.code; verbose || !needsNoAction {
 			add(l)
 		}
 	}

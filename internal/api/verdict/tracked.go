@@ -2,12 +2,12 @@ package verdict
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/api/hint"
+	"github.com/raftvip/raftvip/internal/config"
 )
 
 // The rules in this file ask whether the servers behind the addresses work. On an owner, a failure is an outage.
@@ -96,10 +96,30 @@ func (j *judge) judgePort(g api.Group, n api.GroupNode, port api.Port) {
 	p.Fix = hint.Say("check the firewalls of %s and %s", node, port.From).Run("if the port is closed to "+port.From+" on purpose, run", acceptClosed(port))
 }
 
-// AddFailedServer reports an untracked service that has failed on a node, and that another node runs on a virtual address.
-func (l *List) AddFailedServer(node, service string, at netip.AddrPort) *api.Problem {
-	p := l.Add(serviceDown, node, "service %s has failed on %s, and clients need it on %s", service, node, at)
-	p.Fix = hint.Say(`if it is not meant to run on %s, run "systemctl reset-failed %s" there, and otherwise read "journalctl -n 30 -u %[2]s"`, node, service).
-		Run("if it cannot bind the address, in a root shell on every node, run", api.Service{Name: service, Unbound: at.String()}.BindCommand())
-	return p
+// failedServers names the untracked services that a node would need as the owner, and that have failed there.
+func failedServers(j *judge) {
+	for _, m := range j.facts.Members {
+		for _, g := range j.facts.Groups {
+			for _, s := range g.Members[m.ID].FailedServers {
+				if !m.Alive || state.CheckService(s.Service) != nil { // the name goes into a command
+					continue
+				}
+				p := j.Add(serviceDown, m.Name, "service %s has failed on %s, and clients need it on %s", s.Service, m.Name, s.At)
+				p.Groups = []string{g.Name}
+				p.Fix = hint.Say(`if it is not meant to run on %s, run "systemctl reset-failed %s" there, and otherwise read "journalctl -n 30 -u %[2]s"`, m.Name, s.Service).
+					Run("if it cannot bind the address, in a root shell on every node, run", api.Service{Name: s.Service, Unbound: s.At.String()}.BindCommand())
+			}
+		}
+	}
+}
+
+// wrappers names the tracked units that only start others, unless something else would notice the death of their servers.
+func wrappers(j *judge) {
+	hasScripts := func(in *config.Instance) bool { return len(in.TrackScripts)+len(in.TrackProcesses) > 0 }
+	if s := j.facts.State.Settings; s.Check != "" || s.Require != "" || slices.ContainsFunc(j.facts.File.Instances, hasScripts) {
+		return
+	}
+	for _, w := range j.facts.Wrappers {
+		j.Add(serviceWrapper, j.Node.Name, "service %s is a wrapper: %s", w.Service, w.Why).Fix = hint.Plain(w.Fix)
+	}
 }

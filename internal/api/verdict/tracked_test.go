@@ -23,8 +23,8 @@ func TestClosedPortIsAnOutageUnlessTheKnockerIsInDoubt(t *testing.T) {
 	} {
 		j := judge{Status: &api.Status{Tiebreak: &api.Tiebreak{Mode: "lan", Ready: !tt.lanFails}}}
 		j.judgePort(api.Group{Owner: tt.owner}, api.GroupNode{Name: "lb1", Ports: []api.Port{{State: tt.other}}}, api.Port{Number: 80, State: api.PortClosed, Partly: tt.partly})
-		if !tt.want.In(j.List) {
-			t.Errorf("%s: %+v, want %s", name, j.List, tt.want.code)
+		if !tt.want.In(j.list) {
+			t.Errorf("%s: %+v, want %s", name, j.list, tt.want.code)
 		}
 	}
 }
@@ -32,15 +32,15 @@ func TestClosedPortIsAnOutageUnlessTheKnockerIsInDoubt(t *testing.T) {
 func TestRestartingServiceGetsNoHint(t *testing.T) {
 	j := judge{Status: &api.Status{}}
 	j.judgeService(api.Group{}, "lb1", api.Service{Name: "haproxy", State: api.ServiceDown, Cause: api.ServiceRestarted})
-	if len(j.List) != 1 || j.List[0].Fix.String() != "" {
-		t.Errorf("the problems are %+v", j.List)
+	if len(j.list) != 1 || j.list[0].Fix.String() != "" {
+		t.Errorf("the problems are %+v", j.list)
 	}
 }
 
 func TestFailedServiceLeadsToItsJournal(t *testing.T) {
 	j := judge{Status: &api.Status{}}
 	j.judgeService(api.Group{}, "lb1", api.Service{Name: "haproxy", State: api.ServiceDown, Cause: api.ServiceCrashed})
-	if p := j.List[0]; !strings.Contains(p.Text, "failed to start") || !strings.Contains(p.Fix.String(), "journalctl -n 30 -u haproxy") {
+	if p := j.list[0]; !strings.Contains(p.Text, "failed to start") || !strings.Contains(p.Fix.String(), "journalctl -n 30 -u haproxy") {
 		t.Errorf("the problem is %v", p)
 	}
 }

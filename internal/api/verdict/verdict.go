@@ -1,5 +1,8 @@
 // Package verdict finds the problems in a status. The first line of status, its warnings and exit
-// code, the metrics, the status page and doctor all derive from that one list. The package is pure.
+// code, the metrics, the status page and doctor all derive from that one list. The package is pure, and no other makes a problem.
+//
+// A new problem needs a row in kinds.go and a rule. A rule that reads only the api.Status goes into statusRules.
+// Any other goes into clusterRules or daemonRules, and reads a field of Facts, which internal/server/status fills in.
 package verdict
 
 import (
@@ -11,12 +14,12 @@ import (
 	"github.com/raftvip/raftvip/internal/display"
 )
 
-// A List collects problems.
-type List []api.Problem
+// A list collects problems.
+type list []api.Problem
 
 // Add appends a problem of a node, or of the cluster if node is "". The caller may complete the
 // result until the next Add.
-func (l *List) Add(k *Kind, node, format string, args ...any) *api.Problem {
+func (l *list) Add(k *Kind, node, format string, args ...any) *api.Problem {
 	*l = append(*l, api.Problem{
 		Code: k.code, Severity: k.severity, Exit: k.exit, Node: node,
 		Text: display.Line(fmt.Sprintf(format, args...)), Fix: k.fixFor(node),
@@ -27,32 +30,53 @@ func (l *List) Add(k *Kind, node, format string, args ...any) *api.Problem {
 // A judge collects the problems in one status.
 type judge struct {
 	*api.Status
-	List
-	now time.Time
+	list
+	facts *Facts
+	now   time.Time
 }
 
-var rules = []func(*judge){
+// statusRules need only the status.
+var statusRules = []func(*judge){
 	ownership, addressFaults, conflicts, announcers, pendingMoves, routers, masterless, startupDelays, rolesBesidePeers, trackedServices, ownerChecks, selectors, weakChecks, masterHooks, hooks,
 	identities, tiebreak, serviceFailover, voters, standbys, members, thisNode, rollbacks, unevenPorts,
 }
 
-// Judge sets the problems, warnings and health of a status. found are the problems that only the
-// daemon can see.
-func Judge(st *api.Status, now time.Time, found List) {
-	j := judge{st, found, now}
-	for _, rule := range rules {
-		rule(&j)
+// Judge sets the problems, warnings and health of a status. Without facts, it finds only what follows from the status.
+func Judge(st *api.Status, now time.Time, facts *Facts) {
+	j := &judge{Status: st, facts: facts, now: now}
+	if facts != nil {
+		j.examineFacts()
 	}
-	nextSteps(&j)
-	markPlanned(&j)
+	j.conclude()
+}
+
+func (j *judge) examineFacts() {
+	j.apply(daemonRules)
+	if j.facts.State != nil {
+		j.apply(clusterRules)
+	}
+}
+
+func (j *judge) apply(rules []func(*judge)) {
+	for _, rule := range rules {
+		rule(j)
+	}
+}
+
+// conclude adds the problems that follow from the status, and writes all into it.
+func (j *judge) conclude() {
+	st := j.Status
+	j.apply(statusRules)
+	nextSteps(j)
+	markPlanned(j)
 	if st.Config.Passive { // the node hears no VRRP, so the rules have judged an owner that may be a backup
-		j.List = nil
+		j.list = nil
 		j.Add(keepalivedBeside, st.Node.Name, "%s: keepalived has the instances on %s, because a migration or its undoing has not finished", CannotTell, st.Node.Name)
 	}
-	slices.SortStableFunc(j.List, func(a, b api.Problem) int { return slices.Index(codes, a.Code) - slices.Index(codes, b.Code) })
+	slices.SortStableFunc(j.list, func(a, b api.Problem) int { return slices.Index(codes, a.Code) - slices.Index(codes, b.Code) })
 	st.Problems = []api.Problem{}
 	byCode := make(map[string][]api.Problem)
-	for _, p := range j.List {
+	for _, p := range j.list {
 		explained := slices.ContainsFunc(kinds[p.Code].causes, func(k *Kind) bool {
 			return slices.ContainsFunc(byCode[k.code], func(cause api.Problem) bool { return sameSubject(cause, p) })
 		})

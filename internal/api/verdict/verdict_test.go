@@ -311,10 +311,16 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 			seen[p.Code] = true
 		}
 	}
-	// The unexported kinds are those that the rules find.
-	for _, row := range regexp.MustCompile(`\t[a-z]\w+ += kind\("([^"]+)"`).FindAllStringSubmatch(read(t, "kinds.go"), -1) {
-		if !seen[row[1]] {
-			t.Errorf("no case has the problem %s", row[1])
+	for _, c := range factsCases(time.Now()) {
+		if c.want != nil {
+			seen[c.want.code] = true
+		}
+	}
+	seen[oppositeOwners.code] = true  // in files_test.go, because it needs both a status and facts
+	seen[ServiceMisbound.code] = true // only doctor uses this code, for a finding
+	for _, code := range codes {
+		if !seen[code] {
+			t.Errorf("no case has the problem %s", code)
 		}
 	}
 }

@@ -2,7 +2,6 @@
 package startup
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
-	"github.com/raftvip/raftvip/internal/api/hint"
 	"github.com/raftvip/raftvip/internal/api/verdict"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/keepalived"
@@ -64,12 +62,11 @@ func (w *Waiting) now() api.Status {
 	w.mu.Lock()
 	st, noCluster := w.status, w.noCluster
 	w.mu.Unlock()
-	var found verdict.List
+	facts := verdict.Facts{NoIdentity: noCluster}
 	if noCluster {
-		problem := found.Add(verdict.NoIdentity, st.Node.Name, "this node is not in a cluster: %s", st.Phase)
-		problem.Fix = cmp.Or(hint.Plain(keepalived.MigrateHint(w.keepalived())), problem.Fix)
+		facts.MigrateHint = keepalived.MigrateHint(w.keepalived())
 	}
-	verdict.Judge(&st, time.Now(), found)
+	verdict.Judge(&st, time.Now(), &facts)
 	return st
 }
 

@@ -15,12 +15,3 @@ func (w *Watcher) otherLANs(s *state.State) []advertise.OtherLAN {
 	w.lastLANs = w.OtherLANs(others)
 	return slices.DeleteFunc(slices.Clone(w.lastLANs), func(l advertise.OtherLAN) bool { return !slices.Contains(before, l) })
 }
-
-// OnLANOf returns the reporting node's address on the LAN that a member advertises, if it advertises another LAN itself.
-func (r Report) OnLANOf(member string) (_ advertise.OtherLAN, found bool) {
-	i := slices.IndexFunc(r.OtherLANs, func(l advertise.OtherLAN) bool { return l.Member == member })
-	if i < 0 {
-		return advertise.OtherLAN{}, false
-	}
-	return r.OtherLANs[i], true
-}

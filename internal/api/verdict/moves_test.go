@@ -1,4 +1,4 @@
-package server
+package verdict
 
 import (
 	"net/netip"
@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/api/verdict"
 )
 
 func TestAddressThatItsOldGroupHoldsIsReported(t *testing.T) {
@@ -31,19 +30,19 @@ func TestAddressThatItsOldGroupHoldsIsReported(t *testing.T) {
 		"192.0.2.3 and 1 more: moving to group b, but group a has not released it yet",
 		"192.0.2.5: moving to group default, but group b has not released it yet",
 	}
-	pendingGroupMoves := func(s *state.State) (texts []string) {
-		var found verdict.List
-		findPendingGroupMoves(&found, s)
-		for _, p := range found {
+	reported := func(s *state.State) (texts []string) {
+		j := judge{facts: &Facts{State: s}}
+		pendingGroupMoves(&j)
+		for _, p := range j.list {
 			texts = append(texts, p.Text)
 		}
 		return texts
 	}
-	if got := pendingGroupMoves(s); !slices.Equal(got, want) {
+	if got := reported(s); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
 	s.Holders = nil
-	if got := pendingGroupMoves(s); len(got) > 0 {
+	if got := reported(s); len(got) > 0 {
 		t.Errorf("nothing is held back: %q", got)
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package verdict
 
 import (
 	"strings"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/check"
+	"github.com/raftvip/raftvip/internal/config"
 )
 
 func TestWarnsOfPrioritiesThatPreferDifferentNodes(t *testing.T) {
@@ -21,12 +22,19 @@ func TestWarnsOfPrioritiesThatPreferDifferentNodes(t *testing.T) {
 		{"equal for one", []api.Node{node("lb1", 150, 100), node("lb2", 100, 100)}, ""},
 		{"each for one", []api.Node{node("lb1", 150, 100), node("lb2", 100, 120), {Name: "witness"}}, "A is wanted on lb1 and B on lb2, but with ownership together all have one owner: lb1,"},
 	} {
-		got := oppositeOwners(api.Status{Groups: make([]api.Group, 1), Nodes: tt.nodes})
+		got := opposedInstances(api.Status{Groups: make([]api.Group, 1), Nodes: tt.nodes})
 		if !strings.Contains(got, tt.says) || tt.says == "" && got != "" {
 			t.Errorf("%s: %q", tt.name, got)
 		}
 	}
-	if got := oppositeOwners(api.Status{Groups: make([]api.Group, 2), Nodes: []api.Node{node("lb1", 150, 100), node("lb2", 100, 120)}}); got != "" {
+	for chosenAt, want := range map[config.Pos]bool{{}: true, {File: "raftvip.conf"}: false} {
+		j := judge{Status: &api.Status{Groups: make([]api.Group, 1), Nodes: []api.Node{node("lb1", 150, 100), node("lb2", 100, 120)}}, facts: healthyFacts()}
+		j.facts.File.Raft.OwnershipPos = chosenAt
+		if j.examineFacts(); oppositeOwners.In(j.list) != want {
+			t.Errorf("ownership chosen at %q: the problems are %v", chosenAt, j.list)
+		}
+	}
+	if got := opposedInstances(api.Status{Groups: make([]api.Group, 2), Nodes: []api.Node{node("lb1", 150, 100), node("lb2", 100, 120)}}); got != "" {
 		t.Errorf("each has an owner: %q", got)
 	}
 }
