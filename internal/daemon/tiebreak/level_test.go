@@ -16,7 +16,9 @@ import (
 func stopAtLevel(t *testing.T, w *dt.World, level int) {
 	t.Helper()
 	for _, m := range w.Machines {
-		m.Kill()
+		if m.Running() {
+			m.Kill()
+		}
 	}
 	for _, m := range w.Machines {
 		if err := oldcluster.SetLevel(m.Dir, level); err != nil {
@@ -52,12 +54,16 @@ func TestRaiseKeepsWhatAnUndecidedPairWouldChoose(t *testing.T) {
 				if got := all[0].Node().State().Tiebreak.Mode; got != state.TiebreakAuto {
 					t.Fatalf("the pair has already chosen %s", got)
 				}
+				all[1].Stop()
+				time.Sleep(5 * time.Second)
 				stopAtLevel(t, w, tt.level)
 				w.LAN.Set(dt.LANFaults{})
-				for _, m := range all {
-					m.Start()
-				}
-				time.Sleep(30 * time.Second)
+				// The owner's attempts to choose fail and back off, so the peer reports long before the next one.
+				all[0].Start()
+				w.AwaitOwner(dt.VIP, all[0])
+				time.Sleep(40 * time.Second)
+				all[1].Start()
+				time.Sleep(2 * time.Minute)
 				wantLevel(t, all[0], state.BaseLevel)
 				if got := all[0].Node().State().Tiebreak.Mode; got != tt.want {
 					t.Errorf("the pair has %s, want %s", got, tt.want)
