@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/api/verdict"
 )
 
 // A program is a raftvip binary.
@@ -145,6 +150,9 @@ func (p program) testExitCodes(t *testing.T) {
 		if err := os.WriteFile(invalid, []byte("raft {\nheartbeat_timeout never\n}\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+		if c.status == http.StatusOK {
+			c.body = judged(t, c.body)
+		}
 		if c.status != 0 {
 			fakeDaemon(t, socket, c.status, c.body)
 		}
@@ -153,6 +161,17 @@ func (p program) testExitCodes(t *testing.T) {
 			t.Errorf("raftvip %s with response %s: exit code %d, released %d\n%s", c.args, c.body, code, c.code, out)
 		}
 	}
+}
+
+// judged adds the verdict to the facts of a status, as a daemon does.
+func judged(t *testing.T, facts string) string {
+	t.Helper()
+	var st api.Status
+	if err := json.Unmarshal([]byte(facts), &st); err != nil {
+		t.Fatal(err)
+	}
+	verdict.Judge(&st, time.Now(), nil)
+	return string(must(json.Marshal(st))(t))
 }
 
 // fakeDaemon gives the same response to every request on a control socket.
