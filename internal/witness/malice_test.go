@@ -1,6 +1,7 @@
 package witness
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
@@ -13,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-msgpack/v2/codec"
+	"github.com/hashicorp/raft"
 	"github.com/hashicorp/yamux"
 
 	"github.com/raftvip/raftvip/cluster/state"
@@ -53,6 +56,12 @@ func attack(ctx context.Context, t *testing.T, address string, secret pki.Secret
 				conn.NetConn().Close()
 			}
 		})
+	}
+	// An AppendEntries request of an old term. Its answer shows that a stream reaches Raft.
+	harmless := bytes.NewBuffer([]byte{0})
+	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(from.Self().NodeID), Addr: []byte(from.address)}
+	if err := codec.NewEncoder(harmless, &codec.MsgpackHandle{}).Encode(raft.AppendEntriesRequest{RPCHeader: header, Term: 1}); err != nil {
+		t.Fatal(err)
 	}
 	// The streams share one session, because a member's third session would close its first.
 	var streams sync.Mutex
@@ -106,8 +115,7 @@ func attack(ctx context.Context, t *testing.T, address string, secret pki.Secret
 		})
 		eachStream(func(conn net.Conn) {
 			port.WriteGroup(conn, state.DefaultGroup)
-			// An empty AppendEntries request. Its answer shows that the stream reaches Raft.
-			conn.Write([]byte{0, 0x80})
+			conn.Write(harmless.Bytes())
 			if _, err := conn.Read(make([]byte, 1)); err != nil {
 				return
 			}

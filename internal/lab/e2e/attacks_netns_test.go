@@ -252,12 +252,17 @@ func attacksOfAMember(t *testing.T, n *Node, term uint64) []attack {
 	inRaft := func(name string, attackers int, text, want string) attack {
 		return attack{"member's " + name, attackers, stream.sends(opening.String()+text, want)}
 	}
+	// The daemon itself must close the stream at such a message.
+	closedAt := func(name string, attackers int, text string) attack {
+		a := inRaft(name, attackers, text, answered)
+		return attack{a.name, attackers, func(ctx context.Context, n *Node) error { return errors.Join(a.once(ctx, n), ctx.Err()) }}
+	}
 	const hangUp = "\xc8" // no kind of message, so that the daemon closes the connection
 	return []attack{
 		inRaft("last term", 10, frame(appendEntries, raft.AppendEntriesRequest{RPCHeader: header, Term: 1<<64 - 1})+hangUp, "cannot be reached"),
-		inRaft("nil entries", 10, frame(appendEntries, raft.AppendEntriesRequest{RPCHeader: header, Term: term, Entries: make([]*raft.Log, 1<<20)})+hangUp, answered),
+		closedAt("nil entries", 10, frame(appendEntries, raft.AppendEntriesRequest{RPCHeader: header, Term: term, Entries: make([]*raft.Log, 1<<20)})),
 		inRaft("broken configuration", 10, frame(appendEntries, raft.AppendEntriesRequest{RPCHeader: header, Term: term + 1, Entries: []*raft.Log{{Index: 1, Term: term + 1, Type: raft.LogConfiguration, Data: []byte(noise)}}})+hangUp, "invalid message"),
-		inRaft("TimeoutNow", 10, frame(timeoutNow, raft.TimeoutNowRequest{RPCHeader: header})+hangUp, ""),
+		closedAt("TimeoutNow", 10, frame(timeoutNow, raft.TimeoutNowRequest{RPCHeader: header})),
 		inRaft("stalled snapshots", 30, frame(installSnapshot, raft.InstallSnapshotRequest{RPCHeader: header, SnapshotVersion: 1, Term: term, Size: state.MaxState})+megabyte, answered),
 		as(pki.ProtoBeat, "noise for beats", 10, noise, ""),
 		as(pki.ProtoGroups, "noise for groups", 10, noise, ""),
