@@ -8,7 +8,6 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
-	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -24,8 +23,7 @@ func (srv *Server) acceptClosed(ctx context.Context, in api.AcceptClosedRequest)
 	owners := slices.DeleteFunc(srv.Node.LastKnownState().SortedNodes(), func(n state.NodeRecord) bool { return n.Witness })
 	api.Progress(ctx, "telling the nodes about port %d", in.Port)
 	errs := wait.InParallel(owners, func(n state.NodeRecord) error {
-		member := doctor.Member{ID: n.ID, Name: n.Name, Address: n.Address}
-		return askMember(ctx, srv, &member, unitWithin, api.PathAcceptClosed, in, new(struct{}), srv.forgetPort)
+		return askMember(ctx, srv, n.ID, n.Address, unitWithin, api.PathAcceptClosed, in, new(struct{}), srv.forgetPort)
 	})
 	for i, err := range errs {
 		if err != nil {

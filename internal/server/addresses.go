@@ -57,7 +57,7 @@ func (srv *Server) configure(ctx context.Context, in api.ConfigureRequest) (api.
 
 // proposed returns the cluster's instances after a request.
 func (srv *Server) proposed(s *state.State, in api.ConfigureRequest) []state.Instance {
-	return placement.Proposal(placement.Without(s.Instances, in.Released), in.Configuration.Instances, srv.File.Config())
+	return placement.Proposal(placement.Without(s.Instances, in.Released), in.Configuration.Instances, srv.file())
 }
 
 // Vet checks a request against a state and the network. It returns the resulting configuration and
@@ -110,12 +110,12 @@ func (srv *Server) probeNew(ctx context.Context, s *state.State, instances []sta
 	}
 	var tasks errgroup.Group
 	tasks.SetLimit(probesAtOnce)
-	known, byAPI := instancesByAddress(s), srv.File.Config().Delivered(instances, config.ByCloud, config.ByProvider)
+	known, byAPI := instancesByAddress(s), srv.file().Delivered(instances, config.ByCloud, config.ByProvider)
 	speaks := make(map[string]bool)
 	for _, in := range instances {
 		speaks[in.Name] = in.VRRP != ""
 	}
-	for _, p := range placement.Resolve(instances, srv.File.Config(), srv.Links.Current(), nil) {
+	for _, p := range placement.Resolve(instances, srv.file(), srv.Links.Current(), nil) {
 		if speaks[p.Instance] {
 			continue // its VRRP master may well have the addresses, and VRRP decides
 		}
@@ -171,7 +171,7 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 	if err := notANodes(s, in.Prefix.Addr()); err != nil {
 		return api.Done{}, err
 	}
-	group, err := placement.GroupOfNew(srv.File.Config(), s.Instances, in.Instance)
+	group, err := placement.GroupOfNew(srv.file(), s.Instances, in.Instance)
 	if err != nil {
 		return api.Done{}, err
 	}
@@ -182,7 +182,7 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 	var done api.Done
 	switch {
 	case srv.Resolver == nil:
-	case srv.File.Config().Index().Delivery(in.Instance, in.Prefix.Addr(), in.Dev).ByAPI():
+	case srv.file().Index().Delivery(in.Instance, in.Prefix.Addr(), in.Dev).ByAPI():
 		done.Warnings, err = srv.admitToCloud(ctx, s.Settings.Cloud, state.Instance{Name: in.Instance, Addresses: []state.Address{address}})
 		if err != nil && !in.Force {
 			return api.Done{}, err
@@ -202,7 +202,7 @@ func (srv *Server) vipAdd(ctx context.Context, in api.VIPRequest) (api.Done, err
 		Instance: in.Instance, Group: group, Address: address, GARP: placement.DefaultGARP(),
 	}})
 	srv.changing.Unlock()
-	for _, t := range srv.Daemon.Groups() {
+	for _, t := range srv.groups() {
 		if err != nil || t.Name != cmp.Or(group, state.DefaultGroup) {
 			continue
 		}

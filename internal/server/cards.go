@@ -20,7 +20,7 @@ func cardFindings(s *state.State, reports map[string]health.Seen) []cards.Findin
 
 // addCardRisks is only for doctor, because a site may have the other layouts on purpose.
 func (srv *Server) addCardRisks(r *doctor.Report) {
-	for _, f := range cardFindings(srv.Node.LastKnownState(), srv.Reports.Seen()) {
+	for _, f := range cardFindings(srv.Node.LastKnownState(), srv.reports()) {
 		if f.Kind != cards.SplitVotes {
 			r.Add(doctor.Finding{
 				Check: doctor.CheckHeartbeat, Node: r.Node, Interface: f.Interface, Result: doctor.Warn,

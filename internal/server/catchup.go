@@ -52,7 +52,7 @@ func (srv *Server) askIndex(ctx context.Context) (index uint64, err error) {
 
 // readIndex is the leader's side of CatchUp: the version of the newest state.
 func (srv *Server) readIndex(context.Context, struct{}) (uint64, error) {
-	if !srv.Node.Group(state.DefaultGroup).UpToDate() {
+	if !srv.defaultRaft().UpToDate() {
 		return 0, srv.unconfirmed()
 	}
 	return srv.Node.State().Version, nil

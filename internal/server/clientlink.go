@@ -31,7 +31,7 @@ func (srv *Server) clientLinkProblems(ctx context.Context) (out []doctor.Problem
 	instances := instancesByAddress(s)
 	ask := make(map[string]netip.Addr)
 	virtual := make(map[netip.Addr]string) // interfaces with a virtual MAC address
-	index := srv.File.Config().Index()
+	index := srv.file().Index()
 	for _, p := range placements {
 		if index.Delivery(p.Instance, p.Address.Prefix.Addr(), p.Given).ByAPI() && p.Err == nil {
 			continue // neither ARP nor a subnet delivers it
@@ -72,7 +72,7 @@ func (srv *Server) clientLinkProblems(ctx context.Context) (out []doctor.Problem
 		in := instances[ip]
 		owner, macs := "", []string(nil)
 		var moved func() bool
-		for _, t := range srv.Daemon.Groups() {
+		for _, t := range srv.groups() {
 			if in.Group == t.Name {
 				term := t.Group.Status().Term
 				moved = func() bool { return t.Group.Status().Term != term }
@@ -120,7 +120,7 @@ func resolvesNeighbours(link string, links []vip.Link) bool {
 // is "" if no other member is the owner or it has not reported its MAC addresses.
 func (srv *Server) remoteOwner(t GroupView, s *state.State) (name string, macs []string) {
 	leader := t.Group.Status().LeaderID
-	h := srv.Reports.Seen()[leader].In(t.ID)
+	h := srv.reports()[leader].In(t.ID)
 	if leader == srv.Node.Self().NodeID || !h.Owning || h.Age > aliveAge || len(h.ClientMACs) == 0 || len(h.ClientMACs) >= placement.MaxMACs {
 		return "", nil
 	}

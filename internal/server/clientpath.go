@@ -16,11 +16,11 @@ func awaitsMasterHook(g health.GroupReport) bool { return g.Duties.MasterHook &&
 // misboundSocket returns a socket of this node's tracked services that should probably be on a virtual address.
 // Only doctor asks, because the NAT rules have the last word, and reading them is expensive.
 func (srv *Server) misboundSocket() (service.Port, bool) {
-	own := srv.Reports.Seen()[srv.Node.Self().NodeID]
+	own := srv.reports()[srv.Node.Self().NodeID]
 	if srv.Services == nil || own.NoKnock || slices.ContainsFunc(own.All(), awaitsMasterHook) {
 		return service.Port{}, false
 	}
-	return clientpath.OffVirtual(srv.Services.Listening(), srv.File.Config(), srv.Node.LastKnownState())
+	return clientpath.OffVirtual(srv.Services.Listening(), srv.file(), srv.Node.LastKnownState())
 }
 
 // addOffers suggests tracking a service that only a check watches.
@@ -32,14 +32,14 @@ func (srv *Server) addOffers(ctx context.Context, r *doctor.Report) {
 		u, err := srv.Services.Manager.Show(ctx, name)
 		return u.MainPID, err == nil && u.Runs() // without systemd, nothing can be tracked
 	}}
-	for _, o := range service.Offers(srv.File.Config(), srv.trackedServices(), finder.ServiceOf) {
+	for _, o := range service.Offers(srv.file(), srv.trackedServices(), finder.ServiceOf) {
 		r.Add(doctor.Finding{Check: doctor.CheckService, Node: r.Node, Result: doctor.OK, Seen: o.Gain, Do: "if you want that, run: " + o.Command})
 	}
 }
 
 // addUntracked is only for doctor, because a router tracks nothing on purpose.
 func (srv *Server) addUntracked(r *doctor.Report) {
-	s, file := srv.Node.LastKnownState(), srv.File.Config()
+	s, file := srv.Node.LastKnownState(), srv.file()
 	duties := health.DutiesOf(file, s.Instances)
 	tracks := len(s.Services) > 0 || s.Settings.Check != "" || s.Settings.Require != "" || duties.Checks
 	// A service that a hook starts cannot be tracked, and keepalived checks the real servers of IPVS.

@@ -33,7 +33,7 @@ func (srv *Server) awaitsProvider(t GroupView, ended func(api.Announcer) bool) b
 	if !srv.undelivered(t, ended) {
 		return false
 	}
-	reports, standing := srv.Reports.Seen(), t.Group.Status()
+	reports, standing := srv.reports(), t.Group.Status()
 	mayOwn := func(n policy.Node) bool {
 		eligible, _ := policy.Eligible(n)
 		next := n.ID == standing.LeaderID || standing.LeaderID == "" && !n.Self
@@ -44,8 +44,8 @@ func (srv *Server) awaitsProvider(t GroupView, ended func(api.Announcer) bool) b
 
 // undelivered reports whether the move of some address to the group's leader has not ended.
 func (srv *Server) undelivered(t GroupView, ended func(api.Announcer) bool) bool {
-	addresses := srv.File.Config().Delivered(t.State().Instances, config.ByProvider)
-	reports, standing := srv.Reports.Seen(), t.Group.Status()
+	addresses := srv.file().Delivered(t.State().Instances, config.ByProvider)
+	reports, standing := srv.reports(), t.Group.Status()
 	return slices.ContainsFunc(addresses, func(ip netip.Addr) bool {
 		return !slices.ContainsFunc(reports[standing.LeaderID].Announcers, func(a api.Announcer) bool {
 			return a.Wanted && ended(a) && slices.Contains(a.Addresses, ip)
@@ -62,7 +62,7 @@ func (srv *Server) AwaitProvider(ctx context.Context) bool {
 // awaitMoves waits until each move is over, and reports whether all are confirmed.
 func (srv *Server) awaitMoves(ctx context.Context, over func(api.Announcer) bool, pending func(t GroupView, ended func(api.Announcer) bool) bool) bool {
 	all := func(ended func(api.Announcer) bool) bool {
-		return !slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return pending(t, ended) })
+		return !slices.ContainsFunc(srv.groups(), func(t GroupView) bool { return pending(t, ended) })
 	}
 	if all(confirmed) {
 		return true

@@ -42,7 +42,7 @@ func warningsOf(problems []doctor.Problem) (warnings []string) {
 
 // cloudAdvice is for doctor. bound are the sockets on virtual addresses, of which the status judges only the tracked ones.
 func (srv *Server) cloudAdvice(bound []netip.AddrPort) []doctor.Problem {
-	file, s := srv.File.Config(), srv.Node.LastKnownState()
+	file, s := srv.file(), srv.Node.LastKnownState()
 	out, translated, tracked := hookAdvice(file, s.Instances), file.Translated(s.Instances), srv.Services.Ports(s)
 	for _, at := range bound {
 		judged := slices.ContainsFunc(tracked, func(p service.Port) bool { return p.Number == at.Port() })
@@ -56,7 +56,7 @@ func (srv *Server) cloudAdvice(bound []netip.AddrPort) []doctor.Problem {
 
 // fencingAdvice names the keyword with which a cloud's planned moves are no outage.
 func (srv *Server) fencingAdvice() (out []doctor.Problem) {
-	file := srv.File.Config()
+	file := srv.file()
 	if file.SelectsWriter() || len(file.Delivered(srv.Node.LastKnownState().Instances, config.ByCloud)) == 0 {
 		return nil
 	}

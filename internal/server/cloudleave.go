@@ -17,8 +17,8 @@ func (srv *Server) awaitDeliveryElsewhere(ctx context.Context) []netip.Addr {
 		return nil
 	}
 	srv.AwaitProvider(ctx) // the reports say how it has ended
-	arriving := srv.File.Config().Delivered(srv.Node.LastKnownState().Instances, config.ByProvider)
-	for id, h := range srv.Reports.Seen() {
+	arriving := srv.file().Delivered(srv.Node.LastKnownState().Instances, config.ByProvider)
+	for id, h := range srv.reports() {
 		if id == srv.Node.Self().NodeID || !alive(h) {
 			continue
 		}
@@ -46,7 +46,7 @@ func (srv *Server) keptAfterRemoval(removed state.NodeRecord) string {
 	if srv.Announcers == nil || removed.Witness {
 		return ""
 	}
-	copies := srv.File.Config().Delivered(srv.Node.LastKnownState().Instances, config.ByProvider)
+	copies := srv.file().Delivered(srv.Node.LastKnownState().Instances, config.ByProvider)
 	if len(copies) == 0 {
 		return ""
 	}

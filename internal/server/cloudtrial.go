@@ -126,7 +126,7 @@ func (srv *Server) tryCloud(ctx context.Context, cloud string, instances []state
 	}
 	ctx, cancel := context.WithTimeout(ctx, trialWithin*2/3) // the answer must still reach the caller
 	defer cancel()
-	return CloudTrial{cloud, srv.File.Config(), instances, os.DirFS("/"), srv.Platform}.run(ctx, srv.Announcers.Config, srv.Links.Current())
+	return CloudTrial{cloud, srv.file(), instances, os.DirFS("/"), srv.Platform}.run(ctx, srv.Announcers.Config, srv.Links.Current())
 }
 
 // RefuseHeld refuses to take an address from a machine that has none of the members' names.
@@ -147,7 +147,7 @@ func (srv *Server) admitToCloud(ctx context.Context, cloud string, in state.Inst
 		return nil, state.Refuse(state.CodeBadRequest, api.HintOf(err), "%s", err)
 	}
 	var members []string
-	for _, h := range srv.Reports.Seen() {
+	for _, h := range srv.reports() {
 		for _, a := range h.Announcers {
 			members = append(members, a.Names...)
 		}

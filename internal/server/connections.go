@@ -29,9 +29,12 @@ type drainLimit struct {
 func (srv *Server) connectionRoutes(node, control *http.ServeMux) {
 	api.HandlePeer(node, pathDrainLimit, srv.setDrainLimit)
 	api.HandlePeer(node, api.PathConnections, srv.drainProgress)
-	api.Handle(control, api.PathConnections, func(ctx context.Context, in api.ConnectionsRequest) (api.DrainProgress, error) {
-		return askNamed(ctx, srv, in.Node, api.PathConnections, in, srv.drainProgress)
-	})
+	api.Handle(control, api.PathConnections, srv.askProgress)
+}
+
+// askProgress asks the named node about its connections.
+func (srv *Server) askProgress(ctx context.Context, in api.ConnectionsRequest) (api.DrainProgress, error) {
+	return askNamed(ctx, srv, in.Node, api.PathConnections, in, srv.drainProgress)
 }
 
 // askNamed executes a request about connections on the member of that name.
@@ -41,7 +44,7 @@ func askNamed[In, Out any](ctx context.Context, srv *Server, name, path string, 
 	if !ok {
 		return out, noNode(s, name)
 	}
-	if err = askMember(ctx, srv, &doctor.Member{ID: n.ID, Address: n.Address}, connectionsWithin, path, in, &out, here); err != nil {
+	if err = askMember(ctx, srv, n.ID, n.Address, connectionsWithin, path, in, &out, here); err != nil {
 		err = api.WithHint(fmt.Errorf("ask %s about its connections: %w", n.Name, err), `the node must be up and support draining; see "raftvip status"`)
 	}
 	return out, err

@@ -70,7 +70,7 @@ func (srv *Server) RemoveDead(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		after := srv.File.Config().Raft.RemoveDeadAfter
+		after := srv.file().Raft.RemoveDeadAfter
 		if after == 0 || !srv.defaultRaft().Status().Leading {
 			watch = deadWatch{}
 			continue
@@ -86,7 +86,7 @@ func (srv *Server) RemoveDead(ctx context.Context) {
 }
 
 func (srv *Server) liveness() (members []liveness) {
-	s, suffrages, reports := srv.Node.State(), srv.Node.Suffrages(), srv.Reports.Seen()
+	s, suffrages, reports := srv.Node.State(), srv.Node.Suffrages(), srv.reports()
 	answers := srv.voters(s)
 	for _, n := range s.SortedNodes() {
 		reported := alive(reports[n.ID])

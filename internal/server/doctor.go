@@ -45,14 +45,17 @@ func (srv *Server) doctorRoutes(node, control *http.ServeMux) {
 	api.HandlePeer(node, api.PathDoctorTime, func(context.Context, struct{}) (api.DoctorTime, error) {
 		return api.DoctorTime{Clock: time.Now()}, nil
 	})
-	api.HandlePeer(node, api.PathDoctorPayload, func(_ context.Context, in api.DoctorPayload) (api.DoctorPayload, error) {
-		if len(in.Padding) > doctor.PayloadSize {
-			return api.DoctorPayload{}, state.Refuse(state.CodeBadRequest, "", "padding: must be at most %d bytes", doctor.PayloadSize)
-		}
-		return in, nil
-	})
+	api.HandlePeer(node, api.PathDoctorPayload, echoPayload)
 	api.HandlePeer(node, api.PathDoctorDial, srv.doctorDial)
 	api.HandlePeer(node, api.PathDoctorProbe, srv.doctorProbe)
+}
+
+// echoPayload returns the large data with which doctor tests a connection.
+func echoPayload(_ context.Context, in api.DoctorPayload) (api.DoctorPayload, error) {
+	if len(in.Padding) > doctor.PayloadSize {
+		return api.DoctorPayload{}, state.Refuse(state.CodeBadRequest, "", "padding: must be at most %d bytes", doctor.PayloadSize)
+	}
+	return in, nil
 }
 
 // doctor examines the cluster. It sends each request to all members in parallel, one request after
@@ -83,7 +86,7 @@ func (srv *Server) doctor(ctx context.Context) (doctor.Report, error) {
 			}
 		}
 		in := api.DoctorDial{To: to}
-		err := askMember(ctx, srv, m, doctorDial+doctorPayload+doctorLatency, api.PathDoctorDial, in, &m.Dials, srv.doctorDial)
+		err := askMember(ctx, srv, m.ID, m.Address, doctorDial+doctorPayload+doctorLatency, api.PathDoctorDial, in, &m.Dials, srv.doctorDial)
 		if err == nil {
 			err = doctor.ValidateDials(m.Dials, to)
 		}
@@ -113,14 +116,14 @@ func (srv *Server) eachMember(members []doctor.Member, f func(*doctor.Member)) {
 }
 
 // askMember asks a member, or this node itself.
-func askMember[In, Out any](ctx context.Context, srv *Server, m *doctor.Member, within time.Duration, path string, in In, out *Out, here func(context.Context, In) (Out, error)) (err error) {
+func askMember[In, Out any](ctx context.Context, srv *Server, id, address string, within time.Duration, path string, in In, out *Out, here func(context.Context, In) (Out, error)) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	if m.ID == srv.Node.Self().NodeID {
+	if id == srv.Node.Self().NodeID {
 		*out, err = here(ctx, in)
 		return err
 	}
-	err = retryUntilKnown(ctx, func() error { return srv.Node.Call(ctx, m.Address, path, in, out) })
+	err = retryUntilKnown(ctx, func() error { return srv.Node.Call(ctx, address, path, in, out) })
 	if errors.Is(err, context.DeadlineExceeded) {
 		return noAnswer(within)
 	}
@@ -158,7 +161,7 @@ func (srv *Server) askFacts(ctx context.Context, m *doctor.Member) error {
 		for i := range clockReadings {
 			sent := time.Now()
 			var at api.DoctorTime
-			if err := askMember(ctx, srv, m, doctorDial, api.PathDoctorTime, struct{}{}, &at, nil); err != nil {
+			if err := askMember(ctx, srv, m.ID, m.Address, doctorDial, api.PathDoctorTime, struct{}{}, &at, nil); err != nil {
 				return err
 			}
 			if c := doctor.ReadClock(sent, time.Now(), at.Clock); i == 0 || c.Within < m.Clock.Within {
@@ -167,7 +170,7 @@ func (srv *Server) askFacts(ctx context.Context, m *doctor.Member) error {
 		}
 	}
 	here := func(ctx context.Context, _ struct{}) (doctor.Facts, error) { return srv.doctorFacts(ctx) }
-	if err := askMember(ctx, srv, m, doctorFacts, api.PathDoctorFacts, struct{}{}, &m.Facts, here); err != nil {
+	if err := askMember(ctx, srv, m.ID, m.Address, doctorFacts, api.PathDoctorFacts, struct{}{}, &m.Facts, here); err != nil {
 		m.Facts, m.FactsError = doctor.Facts{}, display.OneLine(err) // it has just answered
 		return nil
 	}
@@ -199,8 +202,8 @@ func (srv *Server) doctorFacts(ctx context.Context) (doctor.Facts, error) {
 	if fault := srv.Node.DiskHealth().Fault; fault != "" {
 		f.FsyncError = display.Clean(fault)
 	}
-	f.Routed = isRouted(srv.Node.LastKnownState()) || len(srv.File.Config().OnlyByARP(srv.Node.LastKnownState().Instances)) == 0 && !srv.File.Config().OnlyARP()
-	f.OnLoopback = len(srv.File.Config().Delivered(srv.Node.LastKnownState().Instances, config.ByProvider)) > 0
+	f.Routed = isRouted(srv.Node.LastKnownState()) || len(srv.file().OnlyByARP(srv.Node.LastKnownState().Instances)) == 0 && !srv.file().OnlyARP()
+	f.OnLoopback = len(srv.file().Delivered(srv.Node.LastKnownState().Instances, config.ByProvider)) > 0
 	addOwnProblems(&f, st)
 	if err == nil && srv.Resolver != nil {
 		probed := slices.Concat(srv.guestProblems(), srv.fencingAdvice(), srv.cloudAdvice(f.Services), srv.localRouteProblems(), srv.drainProblems(ctx), srv.serviceCaveats(ctx), srv.clientLinkProblems(ctx),
@@ -216,7 +219,7 @@ func (srv *Server) doctorSubject(ctx context.Context) doctor.Subject {
 	self := srv.Node.Self()
 	out := doctor.Subject{
 		Name: self.Name, Address: srv.Node.Advertise(), Witness: self.Witness,
-		DataDir: srv.Data.Path(), Heartbeat: s.Heartbeat.Current, Guard: srv.doctorGuard(), VRRP: speaksVRRP(srv.File.Config()),
+		DataDir: srv.Data.Path(), Heartbeat: s.Heartbeat.Current, Guard: srv.doctorGuard(), VRRP: speaksVRRP(srv.file()),
 	}
 	out.Local, _ = hostport.Resolve(ctx, srv.Node.Advertise())
 	for _, n := range s.SortedNodes() {

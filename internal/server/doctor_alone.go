@@ -66,7 +66,7 @@ func (srv *Server) doctorBeforeBootstrap(ctx context.Context) (doctor.Report, er
 	if err != nil {
 		return doctor.Report{}, err
 	}
-	c := srv.File.Config()
+	c := srv.file()
 	a := alone{
 		host: srv.Host, id: srv.Node.Self(), secret: secret, external: srv.Node.External(), trusted: true, advertise: srv.Node.Advertise(), peers: append(cache.Addresses, c.Raft.Peers...),
 		file:    srv.File.OnDisk(),

@@ -55,7 +55,7 @@ func (srv *Server) probeMembers(ctx context.Context, members []doctor.Member, on
 	}
 	srv.eachMember(members, func(m *doctor.Member) {
 		m.Probed, m.ProbeError = doctor.Probed{}, ""
-		err := askMember(ctx, srv, m, doctor.ProbeLasts+doctorLatency, api.PathDoctorProbe, in, &m.Probed, srv.doctorProbe)
+		err := askMember(ctx, srv, m.ID, m.Address, doctor.ProbeLasts+doctorLatency, api.PathDoctorProbe, in, &m.Probed, srv.doctorProbe)
 		if err == nil {
 			err = m.Probed.Validate(len(members))
 		}

@@ -11,7 +11,7 @@ import (
 // proxySubjects lists this node's tracked proxies. A connection to a virtual address would reach the owner, so only
 // an owner of all groups makes one. A site that has turned the knocks off gets no connection at all.
 func (srv *Server) proxySubjects(ownsAll bool) (all []doctor.ProxySubject) {
-	file, known := srv.File.Config(), srv.Node.LastKnownState()
+	file, known := srv.file(), srv.Node.LastKnownState()
 	connects := !settings.Node{Cluster: known.Settings, File: file}.NoKnock().Is
 	for _, name := range srv.trackedServices() {
 		dirs, isProxy := srv.Services.ProxyDirs(name)

@@ -45,7 +45,7 @@ func (srv *Server) askToDrain(ctx context.Context, in api.DrainRequest) (api.Don
 
 // unconfirmedDrain returns the error for a move that the provider has not confirmed. It advises waiting only if that can help.
 func (srv *Server) unconfirmedDrain(drained string) error {
-	text, reports := drained+" is drained, but the cloud provider has not confirmed the move, so clients may still reach it", srv.Reports.Seen()
+	text, reports := drained+" is drained, but the cloud provider has not confirmed the move, so clients may still reach it", srv.reports()
 	for _, n := range srv.Node.State().SortedNodes() {
 		announcers := reports[n.ID].Announcers
 		if i := slices.IndexFunc(announcers, refused); i >= 0 && n.Name != drained {
@@ -75,11 +75,11 @@ func (srv *Server) awaitProviderAfter(ctx context.Context, in api.DrainRequest) 
 
 func (srv *Server) inFault(t GroupView, name string) bool {
 	node, _ := srv.Node.State().NodeByName(name)
-	return slices.ContainsFunc(srv.reporting(t, srv.Reports.Seen()), func(n policy.Node) bool { return n.ID == node.ID && len(n.Faults) > 0 })
+	return slices.ContainsFunc(srv.reporting(t, srv.reports()), func(n policy.Node) bool { return n.ID == node.ID && len(n.Faults) > 0 })
 }
 
 func (srv *Server) drain(ctx context.Context, in api.DrainRequest) (api.Done, error) {
-	groups, shown, where := srv.Daemon.Groups(), srv.shownGroups(), ""
+	groups, shown, where := srv.groups(), srv.shownGroups(), ""
 	if in.Group != "" {
 		t, err := srv.groupByName(in.Group)
 		if err != nil {
@@ -148,7 +148,7 @@ func inGroups(names []string) string {
 func (srv *Server) awaitSuccessor(ctx context.Context, leaving state.NodeRecord, groups []GroupView) error {
 	what, log := "draining "+leaving.Name, srv.Node.Group(state.DefaultGroup)
 	refuseUnless := func(ready func(t GroupView, id string) bool) error {
-		return srv.refuseSilencesAmong(func(t GroupView) []policy.Node {
+		return refuseSilencesAmong(srv, func(t GroupView) []policy.Node {
 			nodes := srv.electable(t, log)
 			for i, n := range nodes {
 				nodes[i].CaughtUp = n.CaughtUp && (n.ID == leaving.ID || ready(t, n.ID))
@@ -156,7 +156,7 @@ func (srv *Server) awaitSuccessor(ctx context.Context, leaving state.NodeRecord,
 			return nodes
 		}, groups, leaving.ID, what, false)
 	}
-	if err := srv.refuseSilences(groups, leaving.ID, what, false); err != nil {
+	if err := refuseSilences(srv, groups, leaving.ID, what, false); err != nil {
 		return err
 	}
 	if needsNoPeer := refuseUnless(func(GroupView, string) bool { return false }) == nil; needsNoPeer {
@@ -177,7 +177,7 @@ func (srv *Server) awaitSuccessor(ctx context.Context, leaving state.NodeRecord,
 			return srv.unconfirmed()
 		}
 		err := refuseUnless(hasLogs)
-		onlyLags := err != nil && srv.refuseSilences(groups, leaving.ID, what, false) == nil
+		onlyLags := err != nil && refuseSilences(srv, groups, leaving.ID, what, false) == nil
 		if !onlyLags || wait.Sleep(ctx, successorPoll) != nil {
 			return err
 		}
@@ -236,7 +236,7 @@ func (srv *Server) undrainedText(n state.NodeRecord, groups []GroupView, where s
 		if ok, why := policy.Eligible(nodes[i]); !ok {
 			return fmt.Sprintf("%s is no longer drained%s, but cannot own addresses yet (%s)", n.Name, where, why)
 		}
-		if note := srv.comingMove(t, nodes[i], nodes); note != "" && len(t.State().Instances) > 0 && !t.Owner.View().Pinned {
+		if note := comingMove(srv, t, nodes[i], nodes); note != "" && len(t.State().Instances) > 0 && !t.Owner.View().Pinned {
 			coming = "; " + note
 		}
 	}

@@ -33,7 +33,7 @@ func (srv *Server) DrainTimes() map[string]time.Time {
 	s := srv.Node.LastKnownState()
 	var reports map[string]health.Seen
 	if anyDrained(s) { // the ownership loop calls this in each iteration
-		reports = srv.Reports.Seen()
+		reports = srv.reports()
 	}
 	srv.drains.mu.Lock()
 	defer srv.drains.mu.Unlock()

@@ -42,7 +42,11 @@ const (
 )
 
 // drill moves a group to the best other node and back, while a node probes an address.
-func (srv *Server) drill(ctx context.Context, t GroupView) (api.DrillResult, error) {
+func (srv *Server) drill(ctx context.Context, in api.DrillRequest) (api.DrillResult, error) {
+	t, err := srv.groupByName(in.Group)
+	if err != nil {
+		return api.DrillResult{}, err
+	}
 	if err := srv.awaitLeader(ctx, t); err != nil {
 		return api.DrillResult{}, err
 	}
@@ -51,7 +55,7 @@ func (srv *Server) drill(ctx context.Context, t GroupView) (api.DrillResult, err
 	if home == "" {
 		return api.DrillResult{}, state.Refuse(state.CodeNotReady, `see "raftvip status"`, "nobody owns the addresses now")
 	}
-	address, err := watched(s, srv.File.Config())
+	address, err := watched(s, srv.file())
 	if err != nil {
 		return api.DrillResult{}, err
 	}
@@ -124,7 +128,7 @@ func watched(s *state.State, file *config.Config) (subject, error) {
 // and each move is watched by the node that gives the addresses up.
 func (srv *Server) drillNodes(t GroupView, home string) (target, observer state.NodeRecord, err error) {
 	s := t.State()
-	reports := srv.Reports.Seen()
+	reports := srv.reports()
 	for _, id := range policy.Rank(srv.reporting(t, reports), "") {
 		if n := s.Nodes[id]; n.Name != home {
 			target = n
@@ -220,7 +224,7 @@ func (srv *Server) checkReplyingLink(owner, observer string, ip netip.Addr, hold
 		return nil
 	}
 	last := holders[len(holders)-1]
-	reports := srv.Reports.Seen()
+	reports := srv.reports()
 	for id, n := range srv.Node.State().Nodes {
 		if n.Name != owner {
 			continue
@@ -313,7 +317,7 @@ func (srv *Server) observe(ctx context.Context, in api.ObserveRequest) (api.Obse
 // observeOnLink probes by ARP or neighbour discovery. An owner does not hear its own replies, so on
 // that node the first gap starts when it stops owning.
 func (srv *Server) observeOnLink(ctx context.Context, link string, ip netip.Addr) (vip.Observation, error) {
-	groups := srv.Daemon.Groups()
+	groups := srv.groups()
 	owned := slices.IndexFunc(groups, func(t GroupView) bool {
 		_, _, has := t.State().AddressOf(ip)
 		return has && t.Owner.View().Owning

@@ -13,7 +13,7 @@ import (
 // tokenWithFiles creates a token, and names what the new node needs from this one.
 func (srv *Server) tokenWithFiles(ctx context.Context, in api.TokenRequest) (api.Token, error) {
 	token, err := srv.askForToken(ctx, in)
-	file := srv.File.Config()
+	file := srv.file()
 	// Without the drop-in, the keepalived of a machine from the same image starts at its next boot.
 	dropIns := srv.Host.KeepalivedDropIns()
 	if len(dropIns) > 0 || len(health.DutiesOf(file, srv.Node.LastKnownState().Instances).Instances) > 0 {

@@ -30,8 +30,8 @@ func (srv *Server) judge(st *api.Status) {
 		f.RouteFaults = srv.Observers.Problems()
 	}
 	if !st.Standalone {
-		f.State, f.File = srv.Node.LastKnownState(), srv.File.Config()
-		reports := srv.Reports.Seen()
+		f.State, f.File = srv.Node.LastKnownState(), srv.file()
+		reports := srv.reports()
 		srv.addNodeFacts(f)
 		srv.addMemberFacts(f, reports)
 		srv.addGroupFacts(f, reports)
@@ -124,7 +124,7 @@ func votingFacts(r cluster.SeenReport) verdict.Voting {
 
 func (srv *Server) addGroupFacts(f *verdict.Facts, all map[string]health.Seen) {
 	inCloud := !f.File.OnlyARP()
-	for _, t := range srv.Daemon.Groups() {
+	for _, t := range srv.groups() {
 		leader, reports := t.Group.Status().LeaderID, health.In(t.ID, all)
 		g := verdict.Group{
 			ID: t.ID, Name: t.Name, Leader: f.State.Nodes[leader].Name, Loop: reports[leader].Loop,

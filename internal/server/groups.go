@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/group"
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/health"
 	"github.com/raftvip/raftvip/internal/node/snapshot"
 	"github.com/raftvip/raftvip/internal/owner"
@@ -31,6 +32,8 @@ type Group interface {
 	Changed() <-chan struct{}
 	Status() group.Status
 	LastAck(nodeID string) (time.Duration, bool)
+	UpToDate() bool
+	PromiseRemaining(nodeID string) time.Duration
 }
 
 // A Reader reads the state of a group on this node.
@@ -50,8 +53,17 @@ type GroupView struct {
 	Apply func(context.Context, state.Command) error
 }
 
+// groups returns the ownership groups on this node, the default group first.
+func (srv *Server) groups() []GroupView { return srv.Daemon.Groups() }
+
+// reports returns the members' health reports, by node ID.
+func (srv *Server) reports() map[string]health.Seen { return srv.Reports.Seen() }
+
+// file returns the configuration as last read.
+func (srv *Server) file() *config.Config { return srv.File.Config() }
+
 // defaultGroup returns the default group, whose leader leads the cluster.
-func (srv *Server) defaultGroup() GroupView { return srv.Daemon.Groups()[0] }
+func (srv *Server) defaultGroup() GroupView { return srv.groups()[0] }
 
 // named returns the group's ID for a request to another member. It is "" for the default group, as
 // 1.1.0 sends it.
@@ -68,7 +80,7 @@ func (srv *Server) defaultRaft() Group { return srv.defaultGroup().Group }
 // shownGroups returns the groups that operators see. The default group is omitted if it has no
 // addresses and other groups exist.
 func (srv *Server) shownGroups() []GroupView {
-	all := srv.Daemon.Groups()
+	all := srv.groups()
 	if len(all) > 1 && countAddresses(all[0].State().Instances) == 0 {
 		return all[1:]
 	}
@@ -80,7 +92,7 @@ func (srv *Server) groupByID(id string) (GroupView, error) {
 	if id == "" {
 		return srv.defaultGroup(), nil
 	}
-	for _, t := range srv.Daemon.Groups() {
+	for _, t := range srv.groups() {
 		if t.ID == id {
 			return t, nil
 		}
@@ -102,7 +114,7 @@ func (srv *Server) groupByName(name string) (GroupView, error) {
 		}
 		return GroupView{}, state.Refuse(state.CodeBadRequest, "choose one with -g: "+strings.Join(names, ", "), "there are %d groups, each with its own owner", len(shown))
 	}
-	for _, t := range srv.Daemon.Groups() {
+	for _, t := range srv.groups() {
 		if t.Name == name || t.ID == name {
 			return t, nil
 		}
@@ -127,7 +139,7 @@ func (srv *Server) reporting(t GroupView, reports map[string]health.Seen) []poli
 // liveness from this node's contacts as the leader of leads.
 func (srv *Server) electable(t GroupView, leads Group) []policy.Node {
 	s := srv.Node.State()
-	return srv.candidates(t, srv.Reports.Seen(), func(id string) bool { return contact(leads.LastAck).recent(s, id) })
+	return srv.candidates(t, srv.reports(), func(id string) bool { return contact(leads.LastAck).recent(s, id) })
 }
 
 // ownerID returns the owner of a group as far as this node knows without asking, or "".
@@ -135,7 +147,7 @@ func (srv *Server) ownerID(t GroupView) string {
 	if t.Owner.View().Owning {
 		return srv.Node.Self().NodeID
 	}
-	if standing := t.Group.Status(); health.Owns(health.In(t.ID, srv.Reports.Seen()))(standing.LeaderID, standing.Term) {
+	if standing := t.Group.Status(); health.Owns(health.In(t.ID, srv.reports()))(standing.LeaderID, standing.Term) {
 		return standing.LeaderID
 	}
 	return ""
@@ -143,13 +155,13 @@ func (srv *Server) ownerID(t GroupView) string {
 
 // refuseSilences refuses a change that would remove the last eligible node of any of the groups,
 // or move one to a node that serves it worse.
-func (srv *Server) refuseSilences(groups []GroupView, id, what string, force bool) error {
-	return srv.refuseSilencesAmong(func(t GroupView) []policy.Node { return srv.electable(t, srv.defaultRaft()) }, groups, id, what, force)
+func refuseSilences(srv *Server, groups []GroupView, id, what string, force bool) error {
+	return refuseSilencesAmong(srv, func(t GroupView) []policy.Node { return srv.electable(t, srv.defaultRaft()) }, groups, id, what, force)
 }
 
 // refuseSilencesAmong is refuseSilences with the caller's view of each group's candidates.
-func (srv *Server) refuseSilencesAmong(candidates func(GroupView) []policy.Node, groups []GroupView, id, what string, force bool) error {
-	several := len(srv.Daemon.Groups()) > 1
+func refuseSilencesAmong(srv *Server, candidates func(GroupView) []policy.Node, groups []GroupView, id, what string, force bool) error {
+	several := len(srv.groups()) > 1
 	for _, t := range groups {
 		where := ""
 		if several {

@@ -18,11 +18,11 @@ func (srv *Server) History() []api.Move {
 		return nil
 	}
 	var out []api.Move
-	for _, t := range srv.Daemon.Groups() {
+	for _, t := range srv.groups() {
 		out = append(out, srv.historyOf(t)...)
 	}
 	// Each group's entries are already in order. Merge the groups by their leaders' clocks.
-	if len(srv.Daemon.Groups()) > 1 {
+	if len(srv.groups()) > 1 {
 		slices.SortStableFunc(out, func(a, b api.Move) int { return a.At.Compare(b.At) })
 	}
 	inOrder(out)
@@ -53,7 +53,7 @@ func (srv *Server) historyOf(t GroupView) (out []api.Move) {
 	if mixed := speaksVRRP && slices.ContainsFunc(s.Instances, func(in state.Instance) bool { return in.VRRP == "" }); !mixed {
 		out = outage.WithoutIdleGaps(out, speaksVRRP)
 	}
-	if migrated := srv.File.Config().Stage != ""; !migrated {
+	if migrated := srv.file().Stage != ""; !migrated {
 		return out
 	}
 	return outage.WithoutIdleMoves(out, speaksVRRP)

@@ -22,7 +22,32 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
-// transfer hands a group to a node.
+// askToTransfer serves "raftvip transfer". It asks the leader of the group, and waits for the new owner.
+func (srv *Server) askToTransfer(ctx context.Context, in api.TransferRequest) (api.TransferResult, error) {
+	t, err := srv.groupByName(in.Group)
+	if err != nil {
+		return api.TransferResult{}, err
+	}
+	if in.Reason != "" { // the reason is passed to hooks, which run as root
+		if err := api.Require(ctx, api.RoleAdmin); err != nil {
+			return api.TransferResult{}, err
+		}
+	}
+	in.Group = t.named()
+	api.Progress(ctx, "asking the owner to hand over to %s", cmp.Or(in.Node, "the best other node"))
+	resetWarnings := srv.watchResets(ctx, srv.leaderName(t))
+	moved, err := inGroup(ctx, srv, t, api.PathTransfer, in, srv.transfer)
+	if err != nil {
+		return moved, err
+	}
+	api.Progress(ctx, "waiting until %s owns the addresses", moved.To)
+	if err = srv.ownsSoon(ctx, t, moved.To); err == nil {
+		moved.Unconfirmed, moved.Warnings = !srv.AwaitProvider(ctx), resetWarnings()
+	}
+	return moved, err
+}
+
+// transfer hands a group that this node leads to another node.
 func (srv *Server) transfer(ctx context.Context, in api.TransferRequest) (api.TransferResult, error) {
 	started := time.Now()
 	r := &owner.Request{Reason: cmp.Or(in.Reason, cause.Transfer.Text()+" raftvip transfer"), Manual: !in.Preemptible}
@@ -194,7 +219,7 @@ func (srv *Server) removeNode(ctx context.Context, in api.NodeRequest) (n state.
 	if err := srv.awaitQuorumWithout(ctx, s, n); err != nil {
 		return n, 0, err
 	}
-	if err := srv.refuseSilences(srv.Daemon.Groups(), n.ID, "removing "+n.Name, in.Force); err != nil {
+	if err := refuseSilences(srv, srv.groups(), n.ID, "removing "+n.Name, in.Force); err != nil {
 		return n, 0, err
 	}
 	if srv.Tiebreaker != nil {
@@ -243,7 +268,7 @@ func (srv *Server) awaitQuorumWithout(ctx context.Context, s *state.State, remov
 			return nil
 		}
 		within := newLeader
-		if slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return electing(t.Group.Status(), heartbeat) }) {
+		if slices.ContainsFunc(srv.groups(), func(t GroupView) bool { return electing(t.Group.Status(), heartbeat) }) {
 			within += electionsWithin * heartbeat
 		}
 		if time.Since(began) > within || wait.Sleep(ctx, 20*time.Millisecond) != nil {
@@ -300,7 +325,7 @@ func (srv *Server) refuseLeader(s *state.State, removed state.NodeRecord) error 
 	if !contact(srv.defaultRaft().LastAck).recent(s, removed.ID) {
 		return nil
 	}
-	for _, t := range srv.Daemon.Groups() {
+	for _, t := range srv.groups() {
 		if t.ID != state.DefaultGroup && t.Group.Status().LeaderID == removed.ID {
 			return state.Refuse(state.CodeLastVoter, "move the group to another node first: raftvip transfer -g "+t.Name, "%s is the leader of group %s", removed.Name, t.Name)
 		}
@@ -367,7 +392,7 @@ func (srv *Server) nodePromote(ctx context.Context, in api.NodeRequest) (api.Don
 		return api.Done{}, noNode(s, in.Node)
 	}
 	if srv.Node.Suffrages()[n.ID] == cluster.SuffrageVoter {
-		if !srv.Node.Group(state.DefaultGroup).UpToDate() {
+		if !srv.defaultRaft().UpToDate() {
 			return api.Done{}, srv.unconfirmed()
 		}
 		return api.Done{Message: n.Name + " is already a voter"}, nil
@@ -386,7 +411,7 @@ func (srv *Server) nodePromote(ctx context.Context, in api.NodeRequest) (api.Don
 
 // stay cancels this node's intent to leave, in all groups.
 func (srv *Server) stay() {
-	for _, t := range srv.Daemon.Groups() {
+	for _, t := range srv.groups() {
 		t.Owner.Stay()
 	}
 }
@@ -399,12 +424,12 @@ func (srv *Server) LeaveCluster(ctx context.Context, in api.LeaveRequest) (api.D
 		if err := srv.awaitQuorumWithout(ctx, s, s.Nodes[self.NodeID]); err != nil {
 			return api.Done{}, err
 		}
-		if err := srv.refuseSilences(srv.Daemon.Groups(), self.NodeID, "leaving the cluster", in.Force); err != nil {
+		if err := refuseSilences(srv, srv.groups(), self.NodeID, "leaving the cluster", in.Force); err != nil {
 			return api.Done{}, err
 		}
 	}
 	// The default group last: its leader removes this node.
-	for _, t := range slices.Backward(srv.Daemon.Groups()) {
+	for _, t := range slices.Backward(srv.groups()) {
 		if !t.Group.Status().Leading || len(s.Nodes) < 2 {
 			continue
 		}

@@ -42,6 +42,7 @@ func TestRemovedVoterIsSilent(t *testing.T) {
 
 // fixedGroup is a group that someone leads.
 type fixedGroup struct {
+	Group
 	leader string
 	silent bool
 }

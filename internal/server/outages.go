@@ -30,7 +30,7 @@ func (srv *Server) offerOutage(ctx context.Context, leader string, o outage.Offe
 
 func (srv *Server) outageSource() outage.Source {
 	groups := func() (all []outage.Group) {
-		for _, t := range srv.Daemon.Groups() {
+		for _, t := range srv.groups() {
 			standing := t.Group.Status()
 			last, _ := (&state.State{Moves: movesOf(t)}).LastMove(t.Name)
 			awaits := func(m state.Move) bool {
@@ -47,6 +47,6 @@ func (srv *Server) outageSource() outage.Source {
 	problems := func() []api.Problem { return srv.StatusHere().Problems }
 	return outage.Source{
 		Self: srv.Node.Self().NodeID, Routers: srv.routersHere, Writable: func() bool { return srv.Node.DiskHealth().Fault == "" },
-		Changed: srv.Node.Changed, Cluster: srv.Node.LastKnownState, Groups: groups, Reports: srv.Reports.Seen, Problems: problems, Offer: srv.offerOutage,
+		Changed: srv.Node.Changed, Cluster: srv.Node.LastKnownState, Groups: groups, Reports: srv.reports, Problems: problems, Offer: srv.offerOutage,
 	}
 }

@@ -33,8 +33,10 @@ const (
 	// be in progress until settleAfter after the last change of leader.
 	settleWithin = 700 * time.Millisecond
 	settleAfter  = time.Second
-	settlePoll   = 20 * time.Millisecond
 )
+
+// settlePoll is the pause of a wait for something that signals no change.
+const settlePoll = 20 * time.Millisecond
 
 // An ownershipView is what a node knows about the owner of a group.
 type ownershipView struct {
@@ -183,7 +185,7 @@ func (srv *Server) viewNow(t GroupView, standing group.Status, ask func(leader s
 		return srv.withOwnAddressFaults(t, srv.viewWithoutPeer(t, localView(in)))
 	}
 	in.leader = owner.NameOf(s, standing.LeaderID)
-	reports := srv.Reports.Seen()
+	reports := srv.reports()
 	in.owned = owner.OwnedIn(s, t.Name, standing.LeaderID, standing.Term, health.Owns(health.In(t.ID, reports)))
 	var answer api.Ownership
 	if in.asked = ask(standing.LeaderID, &answer); in.asked == nil {
@@ -298,7 +300,7 @@ func (srv *Server) ownershipIn(t GroupView) (api.Ownership, error) {
 	if out.Reachable < len(voters) && !srv.changes.of(t.ID, srv.Node.State()).quiet(boottime.Now(), standing) {
 		out.Reachable = 0 // a new leader has not heard from everyone yet
 	}
-	out.Troubles = mergeAddressFaults(reportedAddressFaults(s, srv.Reports.Seen()), srv.Reports.AddressFaults(), self.Name)
+	out.Troubles = mergeAddressFaults(reportedAddressFaults(s, srv.reports()), srv.Reports.AddressFaults(), self.Name)
 	return out, nil
 }
 

@@ -100,7 +100,7 @@ func (srv *Server) askToRemove(ctx context.Context, in api.NodeRequest) (api.Don
 	if peer := srv.awayPeer(); peer != nil {
 		switch n, _ := srv.Node.LastKnownState().NodeByName(in.Node); {
 		case n.Name != peer.Name:
-		case !in.Force && !srv.Node.Group(state.DefaultGroup).UpToDate():
+		case !in.Force && !srv.defaultRaft().UpToDate():
 			return api.Done{}, state.Refuse(state.CodeNoLeader, fmt.Sprintf("only if %s is off for good, run: raftvip node remove %[1]s --force", peer.Name),
 				"%s does not respond, and this node cannot tell whether it is off or only cut off", peer.Name)
 		case in.Force:
@@ -155,12 +155,12 @@ func (srv *Server) commitUndrain(ctx context.Context) {
 
 // standsIn reports whether this node serves some group under a lease from the LAN.
 func (srv *Server) standsIn() bool {
-	return slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return t.Owner.View().Owning && t.Group.Status().StandIn })
+	return slices.ContainsFunc(srv.groups(), func(t GroupView) bool { return t.Owner.View().Owning && t.Group.Status().StandIn })
 }
 
 // owns reports whether this node owns some group.
 func (srv *Server) owns() bool {
-	return slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool { return t.Owner.View().Owning })
+	return slices.ContainsFunc(srv.groups(), func(t GroupView) bool { return t.Owner.View().Owning })
 }
 
 // refuseAlone explains why a node of a pair has no leader, or returns nil if its peer is there.

@@ -68,7 +68,7 @@ func (srv *Server) PendingUnattended(ctx context.Context, in api.ConfigureReques
 
 // leaderOf returns the ID of the leader of a group, by name. The leader counts as the owner before it reports so.
 func (srv *Server) leaderOf(group string) string {
-	for _, t := range srv.Daemon.Groups() {
+	for _, t := range srv.groups() {
 		if t.Name == group {
 			return t.Group.Status().LeaderID
 		}

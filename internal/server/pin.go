@@ -41,7 +41,7 @@ func (srv *Server) pin(ctx context.Context, in pinRequest) (pinned bool, _ error
 
 // unpinAll lets the priorities decide again in all groups.
 func (srv *Server) unpinAll(ctx context.Context) (warnings []string) {
-	for _, t := range srv.Daemon.Groups() {
+	for _, t := range srv.groups() {
 		if _, err := inGroup(ctx, srv, t, pathPin, pinRequest{Group: t.named(), Unpin: true}, srv.pin); err != nil {
 			warnings = append(warnings, fmt.Sprintf("an earlier transfer may keep group %s where it is: %s", t.Name, display.OneLine(err)))
 		}
@@ -53,9 +53,9 @@ func (srv *Server) unpinAll(ctx context.Context) (warnings []string) {
 func (srv *Server) PinWarnings(ctx context.Context, next *config.Config) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, pinWithin)
 	defer cancel()
-	s, reports := srv.Node.LastKnownState(), srv.Reports.Seen()
-	before, after := basePriorities(s, srv.File.Config()), basePriorities(s, next)
-	for _, t := range srv.Daemon.Groups() {
+	s, reports := srv.Node.LastKnownState(), srv.reports()
+	before, after := basePriorities(s, srv.file()), basePriorities(s, next)
+	for _, t := range srv.groups() {
 		gain := check.Combine(after[t.Name]).Priority - check.Combine(before[t.Name]).Priority
 		holder := t.Group.Status().LeaderID
 		if gain == 0 || holder == "" {

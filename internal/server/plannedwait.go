@@ -7,12 +7,12 @@ import (
 
 // plannedWait explains a missing owner after a recovery, whose first promise outlasts any lease of the lost nodes. Otherwise it returns "".
 func (srv *Server) plannedWait(t GroupView) string {
-	g, s := srv.Node.Group(t.ID), srv.Node.LastKnownState()
+	s := srv.Node.LastKnownState()
 	justRecovered := s.Epoch.Number > 0 && time.Since(srv.Started) < time.Minute // a recovery restarts the daemon
-	if g == nil || !justRecovered || srv.Quorum.lost() {
+	if !justRecovered || srv.Quorum.lost() {
 		return ""
 	}
-	left := g.PromiseRemaining(srv.Node.Self().NodeID)
+	left := t.Group.PromiseRemaining(srv.Node.Self().NodeID)
 	if left <= s.Heartbeat.Current {
 		return ""
 	}

@@ -13,7 +13,7 @@ import (
 
 // raisedIn returns trial.Raised for this node.
 func (srv *Server) raisedIn(next settings.Node) (groups []string) {
-	for _, t := range srv.Daemon.Groups() {
+	for _, t := range srv.groups() {
 		if next.Preferred(srv.Node.Self().Name, t.State().Instances).Is {
 			groups = append(groups, t.ID)
 		}
@@ -25,7 +25,7 @@ func (srv *Server) raisedIn(next settings.Node) (groups []string) {
 // move, or why they do not.
 func (srv *Server) foreseePreference(name string, trials []trial) (notes, warnings []string) {
 	i := slices.IndexFunc(trials, func(t trial) bool { return t.node.Name == name && t.unasked == "" })
-	for _, t := range srv.Daemon.Groups() {
+	for _, t := range srv.groups() {
 		if i < 0 || len(t.State().Instances) == 0 {
 			continue
 		}
@@ -37,7 +37,7 @@ func (srv *Server) foreseePreference(name string, trials []trial) (notes, warnin
 					name, preferred.Priority, n.Name, n.Priority))
 			}
 		}
-		if note := srv.comingMove(t, preferred, nodes); note != "" {
+		if note := comingMove(srv, t, preferred, nodes); note != "" {
 			notes = append(notes, note)
 		}
 	}
@@ -46,7 +46,7 @@ func (srv *Server) foreseePreference(name string, trials []trial) (notes, warnin
 
 // withPreference returns a group's nodes as they will report once the preference has passed to one of them.
 func (srv *Server) withPreference(t GroupView, id string, raised bool) (preferred policy.Node, nodes []policy.Node) {
-	reports := srv.Reports.Seen()
+	reports := srv.reports()
 	nodes = srv.reporting(t, reports)
 	for i, n := range nodes {
 		report := health.In(t.ID, reports)[n.ID].Check.Unpreferred()
@@ -61,7 +61,7 @@ func (srv *Server) withPreference(t GroupView, id string, raised bool) (preferre
 }
 
 // comingMove says when a node will take a group from its owner by priority, or returns "".
-func (srv *Server) comingMove(t GroupView, to policy.Node, nodes []policy.Node) string {
+func comingMove(srv *Server, t GroupView, to policy.Node, nodes []policy.Node) string {
 	holder := srv.ownerID(t)
 	ranked := policy.Rank(nodes, holder)
 	if best := len(ranked) > 0 && ranked[0] == to.ID; !best || to.ID == holder || to.NoPreempt {

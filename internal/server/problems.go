@@ -22,7 +22,7 @@ func (srv *Server) guestProblems() []doctor.Problem {
 		return nil
 	}
 	routes, err := guest.GoogleRoutes()
-	onLoopback := srv.File.Config().Delivered(srv.Node.LastKnownState().Instances, config.ByProvider)
+	onLoopback := srv.file().Delivered(srv.Node.LastKnownState().Instances, config.ByProvider)
 	problems := guestProblems(os.DirFS("/"), srv.Platform, routes, plans, onLoopback)
 	if err != nil {
 		problems = append(problems, doctor.Problem{Seen: "cannot " + err.Error(), Do: "run raftvip doctor again"})

@@ -231,7 +231,7 @@ func (srv *Server) pollVoters(ctx context.Context, s *state.State) {
 func (srv *Server) reportLoss(ctx context.Context, s *state.State, l owner.QuorumLoss) bool {
 	// A node that goes on serving writes the entry of its takeover, which says more. Until then it may still yield.
 	if l.StoodIn > 0 && srv.owns() {
-		return !slices.ContainsFunc(srv.Daemon.Groups(), func(t GroupView) bool {
+		return !slices.ContainsFunc(srv.groups(), func(t GroupView) bool {
 			view := t.Owner.View()
 			return view.Owning && view.Unrecorded != nil
 		})

@@ -23,7 +23,7 @@ func (srv *Server) virtualRouters() []api.VirtualRouter {
 func (srv *Server) routersHere() []api.VirtualRouter {
 	names := make(map[netip.Addr]string)
 	if srv.Node != nil {
-		names = speakerNames(srv.Node.LastKnownState(), srv.Reports.Seen())
+		names = speakerNames(srv.Node.LastKnownState(), srv.reports())
 	}
 	var out []api.VirtualRouter
 	for _, r := range srv.Daemon.Routers() {

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,13 +40,7 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	api.Handle(control, api.PathBackup, srv.backup)
 	api.Handle(control, api.PathPeers, srv.peers)
 
-	api.Handle(control, api.PathDrill, func(ctx context.Context, in api.DrillRequest) (api.DrillResult, error) {
-		t, err := srv.groupByName(in.Group)
-		if err != nil {
-			return api.DrillResult{}, err
-		}
-		return srv.drill(ctx, t)
-	})
+	api.Handle(control, api.PathDrill, srv.drill)
 	api.HandlePeer(node, api.PathObserve, srv.observe)
 	srv.doctorRoutes(node, control)
 
@@ -56,29 +49,7 @@ func (srv *Server) Routes(node, control *http.ServeMux) {
 	// These are for the leader of the group that they name.
 	api.HandlePeer(node, api.PathNote, srv.noteMove)
 	api.HandlePeer(node, api.PathTransfer, srv.transfer)
-	api.Handle(control, api.PathTransfer, func(ctx context.Context, in api.TransferRequest) (api.TransferResult, error) {
-		t, err := srv.groupByName(in.Group)
-		if err != nil {
-			return api.TransferResult{}, err
-		}
-		if in.Reason != "" { // the reason is passed to hooks, which run as root
-			if err := api.Require(ctx, api.RoleAdmin); err != nil {
-				return api.TransferResult{}, err
-			}
-		}
-		in.Group = t.named()
-		api.Progress(ctx, "asking the owner to hand over to %s", cmp.Or(in.Node, "the best other node"))
-		resetWarnings := srv.watchResets(ctx, srv.leaderName(t))
-		moved, err := inGroup(ctx, srv, t, api.PathTransfer, in, srv.transfer)
-		if err != nil {
-			return moved, err
-		}
-		api.Progress(ctx, "waiting until %s owns the addresses", moved.To)
-		if err = srv.ownsSoon(ctx, t, moved.To); err == nil {
-			moved.Unconfirmed, moved.Warnings = !srv.AwaitProvider(ctx), resetWarnings()
-		}
-		return moved, err
-	})
+	api.Handle(control, api.PathTransfer, srv.askToTransfer)
 	api.HandlePeer(node, api.PathRotate, srv.beginRotation)
 	api.Handle(control, api.PathRotate, srv.rotateSecret)
 	api.HandlePeer(node, api.PathDrain, asLeader(srv, srv.drain))
@@ -118,7 +89,7 @@ func asLeader[In, Out any](srv *Server, f func(context.Context, In) (Out, error)
 		if !srv.defaultRaft().Status().Leading {
 			return none, state.Refuse(state.CodeNotLeader, "try again", "node %s is not the leader", srv.Node.Self().Name)
 		}
-		current := srv.Node.Group(state.DefaultGroup).UpToDate()
+		current := srv.defaultRaft().UpToDate()
 		out, err := f(ctx, in)
 		// f may refuse based on the local state alone, without a commit that would reveal a stale
 		// leader.

@@ -37,7 +37,7 @@ func (srv *Server) rotateSecret(ctx context.Context, in api.RotateRequest) (api.
 	if err != nil {
 		return out, err
 	}
-	out.SecretFile = srv.File.Config().Raft.SecretFile
+	out.SecretFile = srv.file().Raft.SecretFile
 	for {
 		waits := srv.Node.RotationWaits(out.Fingerprint)
 		if waits == "" {

@@ -20,7 +20,7 @@ import (
 )
 
 func (srv *Server) servicesOf(t GroupView) []string {
-	return service.Of(t.State().Instances, srv.File.Config(), srv.Node.LastKnownState())
+	return service.Of(t.State().Instances, srv.file(), srv.Node.LastKnownState())
 }
 
 // serviceStop says what the stop of a service on this node must wait for.
@@ -40,11 +40,11 @@ func (srv *Server) serviceStop(ctx context.Context, in api.ServiceStopRequest) (
 		out.After, out.Moving = cmp.Or(after, out.After), out.Moving || early
 	}
 	takeTurn()
-	for _, t := range srv.Daemon.Groups() {
+	for _, t := range srv.groups() {
 		if !slices.Contains(srv.servicesOf(t), in.Service) {
 			continue
 		}
-		if service.OutwaitsRestart(t.State().Instances, srv.File.Config(), srv.Node.LastKnownState())(in.Service) {
+		if service.OutwaitsRestart(t.State().Instances, srv.file(), srv.Node.LastKnownState())(in.Service) {
 			srv.Services.Explain(ctx, in.Service) // a restart moves nothing
 		}
 		if view := t.Owner.View(); !view.Owning && !t.Group.Status().Leading {
@@ -80,7 +80,7 @@ func tracksAny(tracked, instances []string) bool {
 
 // trackedServices returns the services of all groups, sorted.
 func (srv *Server) trackedServices() (names []string) {
-	for _, t := range srv.Daemon.Groups() {
+	for _, t := range srv.groups() {
 		names = append(names, srv.servicesOf(t)...)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names)))
@@ -94,7 +94,7 @@ func (srv *Server) serviceCaveats(ctx context.Context) (out []doctor.Problem) {
 			out = append(out, doctor.Problem{Seen: "service " + name + ": " + why, Do: fix})
 		}
 	}
-	file := srv.File.Config()
+	file := srv.file()
 	for _, name := range names {
 		if u, err := srv.Services.Manager.Show(ctx, name); err == nil && u.SkipsBoot() && !service.HookControls(file, name) { // Caveat reports err
 			out = append(out, doctor.Problem{Seen: "service " + name + " will not start at the next boot", Do: "on that node, run: systemctl enable " + name})

@@ -31,9 +31,9 @@ func (srv *Server) set(ctx context.Context, in api.SetRequest) (out api.SetResul
 	}
 	s := srv.Node.State()
 	after, _ := in.Set.AppliedTo(s.Settings) // the leader has accepted them
-	out.Warnings = append(out.Warnings, settings.CloudWarnings(in.Set, srv.File.Config().Under(after), s.Instances, s.Tiebreak)...)
+	out.Warnings = append(out.Warnings, settings.CloudWarnings(in.Set, srv.file().Under(after), s.Instances, s.Tiebreak)...)
 	if in.Set.Cloud != nil {
-		out.Warnings = append(out.Warnings, HookWarnings(srv.File.Config().Under(after), s.Instances)...)
+		out.Warnings = append(out.Warnings, HookWarnings(srv.file().Under(after), s.Instances)...)
 	}
 	here := *s // the leader has described the settings with its own file
 	here.Settings = after

@@ -32,7 +32,7 @@ func (srv *Server) settingsHere(context.Context, struct{}) (api.Settings, error)
 }
 
 func (srv *Server) settingsView(s *state.State) settings.View {
-	file := srv.File.Config()
+	file := srv.file()
 	groups := make(map[string][]state.Instance)
 	for _, in := range s.Instances {
 		groups[in.Group] = append(groups[in.Group], in)

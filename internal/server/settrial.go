@@ -13,7 +13,6 @@ import (
 	"github.com/raftvip/raftvip/internal/announce"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
-	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/node/settings"
 	"github.com/raftvip/raftvip/internal/service"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -54,8 +53,7 @@ func (srv *Server) tryEverywhere(ctx context.Context, c state.SetCommand) []tria
 	owners := slices.DeleteFunc(srv.Node.State().SortedNodes(), func(n state.NodeRecord) bool { return n.Witness })
 	api.Progress(ctx, "trying the settings on each node")
 	return wait.InParallel(owners, func(n state.NodeRecord) (t trial) {
-		member := doctor.Member{ID: n.ID, Name: n.Name, Address: n.Address}
-		if err := askMember(ctx, srv, &member, trialWithin, pathTrial, c, &t, srv.tryHere); err != nil {
+		if err := askMember(ctx, srv, n.ID, n.Address, trialWithin, pathTrial, c, &t, srv.tryHere); err != nil {
 			t = trial{unasked: display.OneLine(err)}
 		}
 		t.node = n
@@ -68,7 +66,7 @@ func (srv *Server) tryHere(ctx context.Context, c state.SetCommand) (t trial, _ 
 	if err != nil || srv.Services == nil {
 		return t, err
 	}
-	file := srv.File.Config()
+	file := srv.file()
 	t.Conflicts, t.KeepsTimeout = settings.Conflicts(c, file, srv.Node.Self().Name), settings.KeepsTimeout(c, file)
 	t.Conflicts = append(t.Conflicts, settings.CheckWarnings(c, srv.Node.LastKnownState().Settings, file, srv.Node.Self().Name)...)
 	t.Check, t.Require = service.TryURLs(ctx, srv.Services.Manager, asked)

@@ -121,14 +121,14 @@ func (srv *Server) RefuseUnfit(c *config.Config, force bool) error {
 		return nil
 	}
 	s := srv.Node.State()
-	had, has := srv.ineligibleWith(s, srv.File.Config()), srv.ineligibleWith(s, c)
+	had, has := srv.ineligibleWith(s, srv.file()), srv.ineligibleWith(s, c)
 	maps.DeleteFunc(has, func(name, _ string) bool { return had[name] != "" })
 	if len(has) == 0 {
 		return nil
 	}
 	self := srv.Node.Self()
-	reports := srv.Reports.Seen()
-	for _, t := range srv.Daemon.Groups() {
+	reports := srv.reports()
+	for _, t := range srv.groups() {
 		why, where := silenced(t.State().Instances, has)
 		if why == "" {
 			continue

@@ -68,7 +68,7 @@ func (srv *Server) status(viewOf func(GroupView) ownershipView, ask func() map[s
 		Config:  srv.File.Status(),
 	}
 	st.Tiebreak = srv.tiebreak()
-	reports := srv.Reports.Seen()
+	reports := srv.reports()
 	for i, t := range shown {
 		st.Groups = append(st.Groups, srv.groupStatus(t, views[i], reports))
 	}
@@ -110,7 +110,7 @@ func forgetChecksOfAbsent(st *api.Status) {
 func (srv *Server) probeSilent(ctx context.Context) map[string]bool {
 	ctx, cancel := context.WithTimeout(ctx, askOwnerWithin)
 	defer cancel()
-	reports := srv.Reports.Seen()
+	reports := srv.reports()
 	return srv.Node.Probe(ctx, func(id string) bool { return !alive(reports[id]) })
 }
 
@@ -118,7 +118,7 @@ func (srv *Server) clusterStatus(s *state.State, standing group.Status, seen own
 	c := api.Cluster{
 		ID: srv.Node.Self().ClusterID, Term: standing.Term, Version: s.Version,
 		HeartbeatTimeout: s.Heartbeat.Current.Seconds(), Reachable: seen.reachable, Silent: seen.silent, Epoch: s.Epoch.Number, FeatureLevel: s.FeatureLevel(),
-		Heartbeat: explainHeartbeat(s, srv.Node.Reports(), srv.Reports.Seen()),
+		Heartbeat: explainHeartbeat(s, srv.Node.Reports(), srv.reports()),
 	}
 	if standing.LeaderID != "" {
 		c.Leader = owner.NameOf(s, standing.LeaderID)
@@ -133,7 +133,7 @@ func (srv *Server) ownerName(t GroupView) string {
 		return srv.Node.Self().Name
 	}
 	s, standing := t.State(), t.Group.Status()
-	if owner.OwnedIn(s, t.Name, standing.LeaderID, standing.Term, health.Owns(health.In(t.ID, srv.Reports.Seen()))) {
+	if owner.OwnedIn(s, t.Name, standing.LeaderID, standing.Term, health.Owns(health.In(t.ID, srv.reports()))) {
 		return owner.NameOf(s, standing.LeaderID)
 	}
 	return ""
@@ -258,7 +258,7 @@ func arithmetic(groups []api.Group, node string, inDefault string) string {
 }
 
 func (srv *Server) nodeStatus(s *state.State, standing group.Status, groups []api.Group, answers map[string]bool) []api.Node {
-	reports := srv.Reports.Seen()
+	reports := srv.reports()
 	suffrages := srv.Node.Suffrages()
 	self := srv.Node.Self().NodeID
 	views := make(map[string]policy.Node)
@@ -396,7 +396,7 @@ func SurvivalWarning(voters int) string {
 
 // StandaloneStatus is Status of a daemon without a cluster.
 func (srv *Server) StandaloneStatus() api.Status {
-	c := srv.File.Config()
+	c := srv.file()
 	st := api.Status{
 		API: api.Version, Program: srv.Program, Standalone: true,
 		Node:   api.Self{Name: c.Raft.NodeID, Started: srv.Started.Format(time.RFC3339)},

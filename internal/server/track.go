@@ -10,7 +10,6 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/display"
-	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/service"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -53,8 +52,7 @@ func (srv *Server) surveyService(ctx context.Context, in api.TrackRequest) (warn
 	owners := slices.DeleteFunc(srv.Node.State().SortedNodes(), func(n state.NodeRecord) bool { return n.Witness })
 	api.Progress(ctx, "asking the nodes about service %s", in.Service)
 	answers := wait.InParallel(owners, func(n state.NodeRecord) (out unitAnswer) {
-		member := doctor.Member{ID: n.ID, Name: n.Name, Address: n.Address}
-		if err := askMember(ctx, srv, &member, unitWithin, pathUnit, in, &out, srv.describeUnit); err != nil {
+		if err := askMember(ctx, srv, n.ID, n.Address, unitWithin, pathUnit, in, &out, srv.describeUnit); err != nil {
 			return unitAnswer{Warnings: []string{fmt.Sprintf("cannot ask %s about service %s: %s", n.Name, in.Service, display.OneLine(err))}}
 		}
 		return out

@@ -25,7 +25,7 @@ const (
 // drainAndWarn serves "raftvip drain" and "undrain".
 func (srv *Server) drainAndWarn(ctx context.Context, in api.DrainRequest) (api.Done, error) {
 	leads := func(t GroupView) bool { return srv.leaderName(t) == in.Node }
-	if moves := in.Drained && slices.ContainsFunc(srv.Daemon.Groups(), leads); !moves {
+	if moves := in.Drained && slices.ContainsFunc(srv.groups(), leads); !moves {
 		return srv.drainWithLimit(ctx, in)
 	}
 	resetWarnings := srv.watchResets(ctx, in.Node)
