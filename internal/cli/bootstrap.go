@@ -29,7 +29,9 @@ import (
 	"github.com/raftvip/raftvip/internal/node/datafiles"
 	"github.com/raftvip/raftvip/internal/node/settings"
 	"github.com/raftvip/raftvip/internal/placement"
-	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/commands"
+	"github.com/raftvip/raftvip/internal/server/diagnose"
+	"github.com/raftvip/raftvip/internal/server/preflight"
 	"github.com/raftvip/raftvip/internal/service"
 	"github.com/raftvip/raftvip/internal/transport/pki"
 	"github.com/raftvip/raftvip/internal/vipaddr"
@@ -191,8 +193,8 @@ and from the configuration file, if there is one.`,
 }
 
 func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, follow *followFlags, force bool, ttl time.Duration, uses int) error {
-	if ttl <= 0 || ttl > server.MaxTokenTTL || uses < 1 || uses > server.MaxTokenUses {
-		return usageError{fmt.Errorf("--token-ttl must be more than 0 and at most %s, and --token-uses must be 1 to %d", display.Duration(server.MaxTokenTTL), server.MaxTokenUses)}
+	if ttl <= 0 || ttl > commands.MaxTokenTTL || uses < 1 || uses > commands.MaxTokenUses {
+		return usageError{fmt.Errorf("--token-ttl must be more than 0 and at most %s, and --token-uses must be 1 to %d", display.Duration(commands.MaxTokenTTL), commands.MaxTokenUses)}
 	}
 	seed, addrs, err := seedOf(vips)
 	if err != nil {
@@ -206,7 +208,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 		return err
 	}
 	defer data.Close()
-	if _, err := server.LoadTLS(c.Raft.TLS, n.name); err != nil {
+	if _, err := preflight.LoadTLS(c.Raft.TLS, n.name); err != nil {
 		return err
 	}
 	caveats, err := follow.try(cmd.Context(), service.Systemd{}, c, n.name, force)
@@ -240,12 +242,12 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	}
 	secret := pki.NewSecret()
 	if c.Raft.SecretFile != "" {
-		secret, err = server.ReadSecretFile(c.Raft.SecretFile)
+		secret, err = preflight.ReadSecretFile(c.Raft.SecretFile)
 		if err != nil {
 			return err
 		}
 	}
-	token, record, err := server.NewToken(secret, ttl, uses)
+	token, record, err := commands.NewToken(secret, ttl, uses)
 	if err != nil {
 		return err
 	}
@@ -279,7 +281,7 @@ func initCluster(cmd *cobra.Command, g *globals, n *nodeFlags, vips []string, fo
 	if !config.HasWork(instances) && len(spoken) == 0 {
 		fmt.Fprintln(out, "no virtual address yet; add one with: raftvip vip add 192.0.2.10/24@eth0")
 	}
-	join := server.JoinCommand(id.Chosen, token.Text())
+	join := commands.JoinCommand(id.Chosen, token.Text())
 	if n.now {
 		join += " --now"
 	} else {
@@ -314,7 +316,7 @@ func (g *globals) warnOfNextBoot(ctx context.Context, talk io.Writer, addrs []ne
 	if !g.systemd || g.stage != "" {
 		return
 	}
-	for _, w := range (server.Linux{}).KeepalivedAtNextBoot(ctx, addrs) {
+	for _, w := range (diagnose.Linux{}).KeepalivedAtNextBoot(ctx, addrs) {
 		fmt.Fprintf(talk, "warning: %s\nhint: %s\n", w.Text, w.Fix)
 	}
 }
@@ -434,7 +436,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 		return err
 	}
 	defer data.Close()
-	external, err := server.LoadTLS(c.Raft.TLS, n.name)
+	external, err := preflight.LoadTLS(c.Raft.TLS, n.name)
 	if err != nil {
 		return err
 	}
@@ -480,7 +482,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 		}
 		id.Chosen = preferMembersLAN(id, c, tested.Nodes, test, func(own string) error { return send(own, true) })
 		if !id.Witness {
-			if _, err := tryCloud(cmd.Context(), server.CloudTrial{Cloud: tested.Cloud, File: c, Instances: tested.Instances}, n.name, cmd.ErrOrStderr()); err != nil {
+			if _, err := tryCloud(cmd.Context(), preflight.CloudTrial{Cloud: tested.Cloud, File: c, Instances: tested.Instances}, n.name, cmd.ErrOrStderr()); err != nil {
 				return err
 			}
 		}
@@ -520,7 +522,7 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 	}
 	warnOfLayout(cmd.ErrOrStderr(), id, c, got)
 	paired := voters == 2 && !slices.ContainsFunc(got.Nodes, func(m state.NodeRecord) bool { return m.Witness })
-	if text := server.SurvivalWarning(voters); text != "" && !paired {
+	if text := commands.SurvivalWarning(voters); text != "" && !paired {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
 	}
 	err = n.startService(cmd.Context(), g, data, out, cmd.ErrOrStderr())

@@ -22,7 +22,8 @@ import (
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/script"
-	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/commands"
+	"github.com/raftvip/raftvip/internal/server/preflight"
 	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
@@ -181,7 +182,7 @@ func checkConfig(ctx context.Context, w io.Writer, g *globals, path string, run 
 		r.print(w, g.notes)
 		printRuns(w, r.Checks)
 		if r.OK && len(c.Raft.Peers) == 1 {
-			fmt.Fprintln(w, "warning:", server.SurvivalWarning(1))
+			fmt.Fprintln(w, "warning:", commands.SurvivalWarning(1))
 		}
 	})
 	if err == nil && !r.OK {
@@ -229,7 +230,7 @@ func checkedByDaemon(g *globals, path string) ([]config.Diagnostic, bool) {
 // checkMachine checks the interfaces, programs and files that a file names.
 func checkMachine(c *config.Config) (diags []config.Diagnostic) {
 	if c.Raft.SecretFile != "" {
-		_, err := server.ReadSecretFile(c.Raft.SecretFile)
+		_, err := preflight.ReadSecretFile(c.Raft.SecretFile)
 		d := config.Diagnostic{Pos: c.Raft.SecretPos, Severity: config.SeverityError}
 		switch {
 		case errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0:
@@ -247,7 +248,7 @@ func checkMachine(c *config.Config) (diags []config.Diagnostic) {
 		}
 		diags = append(diags, d)
 	}
-	off, err := server.OffSubnets(c)
+	off, err := preflight.OffSubnets(c)
 	if err != nil {
 		return diags // without interfaces there is nothing to compare with
 	}

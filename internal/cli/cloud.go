@@ -16,11 +16,11 @@ import (
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/node/settings"
-	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/preflight"
 )
 
 // tryCloud runs the provider's preflight for init and join. Without --cloud it asks nobody.
-func tryCloud(ctx context.Context, t server.CloudTrial, node string, talk io.Writer) (held []announce.Holding, _ error) {
+func tryCloud(ctx context.Context, t preflight.CloudTrial, node string, talk io.Writer) (held []announce.Holding, _ error) {
 	if t.Cloud == "" {
 		return nil, nil
 	}
@@ -32,7 +32,7 @@ func tryCloud(ctx context.Context, t server.CloudTrial, node string, talk io.Wri
 
 // refuseIgnoredARP keeps init from creating a cluster whose addresses no client could reach.
 func refuseIgnoredARP(p machine.Platform, file *config.Config, instances []state.Instance) error {
-	text := server.IgnoredARP(p, file, instances)
+	text := preflight.IgnoredARP(p, file, instances)
 	if text == "" {
 		return nil
 	}
@@ -45,10 +45,10 @@ func (f *followFlags) tryNetwork(cmd *cobra.Command, file *config.Config, node s
 	file, talk := file.Under(f.settings), cmd.ErrOrStderr()
 	err := refuseIgnoredARP(machine.OnPlatform(), file, instances)
 	if err == nil {
-		trial := server.CloudTrial{Cloud: f.settings.Cloud, File: file, Instances: instances}
+		trial := preflight.CloudTrial{Cloud: f.settings.Cloud, File: file, Instances: instances}
 		err = waiting(talk, func() error {
 			held, err := tryCloud(cmd.Context(), trial, node, talk)
-			return cmp.Or(err, server.RefuseHeld(held, nil))
+			return cmp.Or(err, preflight.RefuseHeld(held, nil))
 		})
 	}
 	if err != nil && !force {
@@ -64,8 +64,8 @@ func (f *followFlags) tryNetwork(cmd *cobra.Command, file *config.Config, node s
 	case len(probes) > 1:
 		fmt.Fprintf(talk, "asking the network whether any of %d addresses is in use ...\n", len(probes))
 	}
-	probed, err := server.ProbeAddresses(cmd.Context(), probes, force)
-	return slices.Concat(warnings, probed, server.HookWarnings(file, instances), settings.CloudWarnings(f.set, file, instances, state.Tiebreak{})), err
+	probed, err := preflight.Addresses(cmd.Context(), probes, force)
+	return slices.Concat(warnings, probed, preflight.HookWarnings(file, instances), settings.CloudWarnings(f.set, file, instances, state.Tiebreak{})), err
 }
 
 // printDelivery states the weaker guarantee of the addresses that every node has on lo.

@@ -20,7 +20,7 @@ import (
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/node/datafiles"
 	"github.com/raftvip/raftvip/internal/placement"
-	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/diagnose"
 )
 
 // exitNotExamined is the exit code of a doctor that could not run.
@@ -120,7 +120,7 @@ func examine(ctx context.Context, talk io.Writer, g *globals, members []string) 
 		r.Add(finding)
 	}
 	if alone && st.Phase == "" {
-		server.AddProblems(&r, st)
+		diagnose.AddProblems(&r, st)
 	}
 	return r, err
 }
@@ -151,7 +151,7 @@ func examineAlone(ctx context.Context, s configfile.Settings, members []string, 
 		address, _ := advertise.Address(advertise.Linux{}, id, c, peers, placement.FileAddresses(c))
 		return address
 	}
-	return server.DoctorAlone(ctx, c, reachedAt, finding)
+	return diagnose.Alone(ctx, c, reachedAt, finding)
 }
 
 // printReport prints the findings, failures first, each advice once, and the verdict

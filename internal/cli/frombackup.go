@@ -24,7 +24,7 @@ import (
 	"github.com/raftvip/raftvip/internal/network/advertise"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/placement"
-	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/preflight"
 	"github.com/raftvip/raftvip/internal/transport/identity"
 	"github.com/raftvip/raftvip/internal/transport/pki"
 )
@@ -189,7 +189,7 @@ func secretFor(b *backup.Backup, data *store.DataDir, c *config.Config) (secret 
 	consider(data.Secret())
 	fresh := pki.NewSecret()
 	if c.Raft.SecretFile != "" {
-		fresh, err = server.ReadSecretFile(c.Raft.SecretFile)
+		fresh, err = preflight.ReadSecretFile(c.Raft.SecretFile)
 		consider(fresh, err)
 	}
 	if known {

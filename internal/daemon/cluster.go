@@ -138,7 +138,7 @@ func minHeartbeat(lateness time.Duration) time.Duration {
 func (d *Daemon) describe(h *health.NodeReport) {
 	h.Program = d.settings.Program
 	if d.node != nil {
-		h.DiskFault, h.DrainTimes = d.node.DiskFault(), d.server.DrainTimes()
+		h.DiskFault, h.DrainTimes = d.node.DiskFault(), d.server.DrainTimes.All()
 		h.Certificate = pki.Overdue(d.node.External(), time.Now())
 		h.NoKnock, h.Knocks = settings.Node{Cluster: d.node.LastKnownState().Settings, File: d.file.Config()}.NoKnock().Is, d.knocker.Results()
 	}

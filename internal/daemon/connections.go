@@ -50,5 +50,5 @@ func (n connectionsNode) Call(ctx context.Context, id, path string, in, out any)
 }
 
 func (n connectionsNode) Note(ctx context.Context, group string, term uint64, text string) error {
-	return n.d.server.NoteTerm(ctx, group, term, text)
+	return n.d.server.Recorder.NoteTerm(ctx, group, term, text)
 }

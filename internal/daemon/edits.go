@@ -74,9 +74,9 @@ func (d *Daemon) seekConsent(ctx context.Context, p *reloadPlan) error {
 	if request == nil || err != nil {
 		return err
 	}
-	rest, pending := d.server.PendingUnattended(ctx, *request)
+	rest, pending := d.server.Addresses.PendingUnattended(ctx, *request)
 	if rest != nil {
-		changes, err := d.file.ProposePart(ctx, d.server, p.Reading, *rest)
+		changes, err := d.file.ProposePart(ctx, d.server.Addresses, p.Reading, *rest)
 		if err != nil {
 			return err
 		}

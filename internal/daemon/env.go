@@ -22,6 +22,7 @@ import (
 	"github.com/raftvip/raftvip/internal/network/knock"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/diagnose"
 	"github.com/raftvip/raftvip/internal/service"
 	"github.com/raftvip/raftvip/internal/sys/disks"
 	"github.com/raftvip/raftvip/internal/sys/systemctl"
@@ -82,7 +83,7 @@ type Network interface {
 // Linux returns the Env of this machine.
 func Linux(log *slog.Logger) Env {
 	return Env{
-		Log: log, Machine: linux{machine.NewPoller()}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{Child: doctor.NewChild()},
+		Log: log, Machine: linux{machine.NewPoller()}, Network: linux{}, Addresses: advertise.Linux{}, Inspector: server.Linux{Linux: diagnose.Linux{Child: doctor.NewChild()}},
 		Service: systemd.Socket{}, Units: service.Systemd{}, Sockets: &tcpport.Diag{}, Knocks: knock.Linux{},
 		Cards: survey.Linux{}, ShuttingDown: systemctl.ShuttingDown, Mounted: new(disks.Table).Mounted,
 	}

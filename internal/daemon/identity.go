@@ -9,7 +9,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/store"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
-	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/preflight"
 	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
@@ -23,7 +23,7 @@ func ownIdentity(data *store.DataDir, c *config.Config, log *slog.Logger) (store
 			return id, err
 		}
 		if c.Raft.SecretFile != "" {
-			configured, err := server.ReadSecretFile(c.Raft.SecretFile)
+			configured, err := preflight.ReadSecretFile(c.Raft.SecretFile)
 			if err != nil {
 				log.Warn("cannot compare secret_file with this node's secret; continuing with the node's secret", "error", err)
 				return id, nil
@@ -47,7 +47,7 @@ func ownIdentity(data *store.DataDir, c *config.Config, log *slog.Logger) (store
 		return id, api.WithHint(err,
 			`create a cluster with "raftvip init", join one with "raftvip join HOST --token-file FILE", or set peers and secret_file in the raft block`)
 	}
-	secret, err := server.ReadSecretFile(c.Raft.SecretFile)
+	secret, err := preflight.ReadSecretFile(c.Raft.SecretFile)
 	if err != nil {
 		return id, err
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/configfile"
-	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/preflight"
 	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
@@ -85,18 +85,18 @@ func (d *Daemon) planHere(ctx context.Context, in api.ReloadRequest) (p *reloadP
 	// A node that has just started, or was cut off, could otherwise find nothing to change. A failure
 	// is only a warning, because priorities and checks must be changeable without a quorum.
 	if d.node != nil && p.Path != "" {
-		if err := d.server.CatchUp(ctx); err != nil {
+		if err := d.server.Forward.CatchUp(ctx); err != nil {
 			p.doubt = fmt.Sprintf("no change was proposed to the cluster, because this node's state may be out of date: %s", err)
 		}
 		p.shared = d.node.LastKnownState().Founded()
 	}
 	if p.shared && p.doubt == "" {
-		p.idle = append(d.server.PinWarnings(ctx, p.Config), unattached(d.node.LastKnownState(), p.Config)...)
+		p.idle = append(d.server.Transfers.PinWarnings(ctx, p.Config), unattached(d.node.LastKnownState(), p.Config)...)
 	}
-	if err := d.server.RefuseUnfit(p.Config, in.Force); err != nil || d.node == nil {
+	if err := d.server.Addresses.RefuseUnfit(p.Config, in.Force); err != nil || d.node == nil {
 		return p, err
 	}
-	if p.external, err = server.LoadTLS(p.Config.Raft.TLS, d.node.Self().Name); err != nil || in.Force {
+	if p.external, err = preflight.LoadTLS(p.Config.Raft.TLS, d.node.Self().Name); err != nil || in.Force {
 		return p, err
 	}
 	return p, d.node.TryExternal(ctx, p.external)
@@ -124,13 +124,13 @@ func (d *Daemon) planInCluster(ctx context.Context, p *reloadPlan, dryRun bool) 
 	if request == nil || err != nil {
 		return err
 	}
-	if p.Pending, err = d.server.Pending(ctx, *request); err != nil {
+	if p.Pending, err = d.server.Addresses.Pending(ctx, *request); err != nil {
 		return err
 	}
 	if p.Pending != nil {
-		_, _, err = d.server.Vet(ctx, s, *request)
+		_, _, err = d.server.Addresses.Vet(ctx, s, *request)
 	} else if dryRun {
-		_, p.changes, err = d.server.Vet(ctx, s, *request)
+		_, p.changes, err = d.server.Addresses.Vet(ctx, s, *request)
 	}
 	return err
 }
@@ -151,7 +151,7 @@ func (d *Daemon) apply(ctx context.Context, p *reloadPlan) (err error) {
 	}
 	if !p.shared || p.Pending != nil {
 		d.file.Apply(p.Reading)
-	} else if p.changes, err = d.file.Propose(ctx, d.server, p.Reading, p.force); err != nil {
+	} else if p.changes, err = d.file.Propose(ctx, d.server.Addresses, p.Reading, p.force); err != nil {
 		return err
 	}
 	d.node.SetExternal(p.external)

@@ -172,7 +172,7 @@ func (d *Daemon) checkInPlace(ctx context.Context) error {
 		return fmt.Errorf("guard %s cannot keep the addresses without the daemon", d.kernel.Guard.Kind())
 	case d.succession.passive.Load() || keepalivedReturns():
 		return errors.New("a migration is in progress")
-	case d.server.WatchesLeases():
+	case d.server.Leases.Watched():
 		return errors.New("the command of run-while-owner ends with the daemon")
 	}
 	if err := cmp.Or(d.checkDisks(), inplace.CheckSite(d.file.Config(), d.node.State().Instances), d.env.InPlace.Check(ctx)); err != nil {

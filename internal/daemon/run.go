@@ -70,7 +70,7 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 		{"configuration base", phaseCluster, infallible(d.file.Follow)},
 		{"edited file", phaseOwnership, infallible(d.proposeEdits)},
 		{"migration", phaseCluster, infallible(d.followMigration)},
-		{"dead nodes", phaseCluster, infallible(d.server.RemoveDead)},
+		{"dead nodes", phaseCluster, infallible(d.server.Members.RemoveDead)},
 		{"announcers", phaseConnections, infallible(func(ctx context.Context) { d.observers.Announcers.Run(ctx.Done()); <-ctx.Done() })},
 		{"owner", phaseOwnership, func(ctx context.Context) error {
 			return d.runners.Run(ctx, s.context(phaseAddresses), s.context(phaseCluster))
@@ -88,11 +88,11 @@ func (d *Daemon) clusterTasks(s *supervisor, ready func()) []task {
 			task{"last report", phaseConnections, infallible(d.reportStop)},
 			task{"knocks", phaseConnections, infallible(d.knocker.Run)},
 			task{"client path", phaseConnections, infallible(d.clientPath.Run)},
-			task{"outages", phaseConnections, infallible(d.server.RecordOutages)},
+			task{"outages", phaseConnections, infallible(d.server.Recorder.RecordOutages)},
 			task{"connections", phaseConnections, infallible(d.connections.Run)},
 			task{"addresses", phaseAddresses, k.Keeper.Run},
 			task{"delivery", phaseAddresses, infallible(func(ctx context.Context) { d.runners.FollowDelivery(ctx, d.data.Path()) })},
-			task{"last move", phaseConnections, infallible(func(ctx context.Context) { <-ctx.Done(); d.server.AwaitProvider(context.WithoutCancel(ctx)) })},
+			task{"last move", phaseConnections, infallible(func(ctx context.Context) { <-ctx.Done(); d.server.Cloud.AwaitProvider(context.WithoutCancel(ctx)) })},
 			task{"address conflicts", phaseAddresses, d.conflicts.Run},
 			task{"guard", phaseAddresses, k.Guard.Run},
 			task{"direct routing", phaseAddresses, infallible(d.admitDirectServices)},

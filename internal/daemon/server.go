@@ -7,6 +7,9 @@ import (
 	"github.com/raftvip/raftvip/internal/health"
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/commands"
+	"github.com/raftvip/raftvip/internal/server/status"
+	"github.com/raftvip/raftvip/internal/server/view"
 )
 
 // openServer builds the API server for operators and members.
@@ -33,10 +36,19 @@ func (d *Daemon) openServer() {
 // serverDaemon implements server.Daemon.
 type serverDaemon struct{ *Daemon }
 
-func (d serverDaemon) Groups() []server.GroupView    { return d.groupViews() }
-func (d serverDaemon) Routers() []server.Routers     { return d.virtualRouters() }
-func (d serverDaemon) Describe(h *health.NodeReport) { d.describe(h) }
-func (d serverDaemon) Leave()                        { d.leave() }
+func (d serverDaemon) Groups() []view.Group             { return d.groupViews() }
+func (d serverDaemon) Routers() []status.VirtualRouters { return d.virtualRouters() }
+func (d serverDaemon) Describe(h *health.NodeReport)    { d.describe(h) }
+func (d serverDaemon) Leave()                           { d.leave() }
+
+func (d serverDaemon) Mover(group string) commands.Mover {
+	for _, t := range d.runners.All() {
+		if t.ID == group {
+			return t.Owner
+		}
+	}
+	return nil
+}
 
 // serverFile implements server.File.
 type serverFile struct {
@@ -56,23 +68,23 @@ func (f serverFile) Sources() (files []backup.File) {
 }
 
 // groupViews returns the API server's view of each group.
-func (d *Daemon) groupViews() []server.GroupView {
-	var out []server.GroupView
+func (d *Daemon) groupViews() []view.Group {
+	var out []view.Group
 	for _, t := range d.runners.All() {
 		g := d.node.Group(t.ID)
 		if g == nil {
 			continue
 		}
-		out = append(out, server.GroupView{
-			ID: t.ID, Name: d.node.GroupName(t.ID), Group: g, Owner: t.Owner, Reader: t, Apply: g.Apply,
+		out = append(out, view.Group{
+			ID: t.ID, Name: d.node.GroupName(t.ID), Raft: g, Owner: t.Owner, Reader: t,
 		})
 	}
 	return out
 }
 
 // virtualRouters returns this node's VRRP routers for the API server.
-func (d *Daemon) virtualRouters() []server.Routers {
-	var out []server.Routers
+func (d *Daemon) virtualRouters() []status.VirtualRouters {
+	var out []status.VirtualRouters
 	if d.runners != nil {
 		for _, t := range d.runners.All() {
 			out = append(out, t.Routers())

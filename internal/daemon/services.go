@@ -60,7 +60,7 @@ func (d *Daemon) knockView() knock.View {
 	for _, t := range d.runners.All() {
 		v.Groups[t.ID] = t.State().Instances
 	}
-	inDoubt := d.server.Platform != "" || d.tiebreak.FiltersARP()
+	inDoubt := d.server.Status.Inspector.Platform != "" || d.tiebreak.FiltersARP()
 	if file := d.file.Config(); inDoubt && len(file.Delivered(d.node.LastKnownState().Instances, config.ByARP)) > 0 {
 		everywhere, _ := netip.ParseAddrPort("0.0.0.0" + advertise.Listen(d.node.Self(), file)) // port 0 if it names a host
 		v.DaemonPort = everywhere.Port()

@@ -36,7 +36,7 @@ func (d *Daemon) openStandalone() error {
 	d.openPlain()
 	d.openServer()
 	mux := http.NewServeMux()
-	api.Handle(mux, api.PathStatus, func(context.Context, struct{}) (api.Status, error) { return d.server.StandaloneStatus(), nil })
+	api.Handle(mux, api.PathStatus, func(context.Context, struct{}) (api.Status, error) { return d.server.Status.Standalone(), nil })
 	api.Handle(mux, api.PathCheck, d.file.Check)
 	api.Handle(mux, api.PathReload, d.Reload)
 	api.Handle(mux, api.PathHookRun, d.observers.Hooks.RunAgain)

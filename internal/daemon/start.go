@@ -13,7 +13,7 @@ import (
 	"github.com/raftvip/raftvip/internal/daemon/startup"
 	"github.com/raftvip/raftvip/internal/dataplane"
 	"github.com/raftvip/raftvip/internal/node/configfile"
-	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/preflight"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip/guard"
 )
@@ -115,7 +115,7 @@ func (d *Daemon) acceptsFixedFile(c *config.Config) bool {
 	if d.node == nil {
 		return needsNoCluster(c)
 	}
-	external, err := server.LoadTLS(c.Raft.TLS, d.node.Self().Name)
+	external, err := preflight.LoadTLS(c.Raft.TLS, d.node.Self().Name)
 	if err == nil {
 		d.node.SetExternal(external)
 	}

@@ -31,20 +31,20 @@ type guardDump struct {
 
 // dumpGuard returns nil on a node that has no guard.
 func (srv *Server) dumpGuard(context.Context, struct{}) (*guardDump, error) {
-	if srv.Guard == nil {
+	if srv.config.Guard == nil {
 		return nil, nil
 	}
-	entries, err := srv.Guard.Entries()
-	return &guardDump{boottime.Now(), srv.Guard.Status(), entries}, err
+	entries, err := srv.config.Guard.Entries()
+	return &guardDump{boottime.Now(), srv.config.Guard.Status(), entries}, err
 }
 
 // dumpState returns the replicated state, nil without a cluster. It names what is copied rather
 // than what is left out, so that a later field with a secret cannot slip into a bundle.
 func (srv *Server) dumpState(context.Context, struct{}) (*state.State, error) {
-	if srv.Node == nil {
+	if srv.config.Node == nil {
 		return nil, nil
 	}
-	s := srv.Node.LastKnownState()
+	s := srv.config.Node.LastKnownState()
 	return &state.State{
 		Format: s.Format, ClusterID: s.ClusterID, Level: s.Level, Version: s.Version, Epoch: s.Epoch, Heartbeat: s.Heartbeat,
 		Nodes: s.Nodes, Removed: s.Removed, Instances: s.Instances, Groups: s.Groups, Holders: s.Holders, Lost: s.Lost,

@@ -1,9 +1,11 @@
-// Package server implements the daemon's API: the requests of operators on the control socket, and
-// those of other members on the node port. It covers status, history, transfers, drills, doctor,
-// membership, tokens and the list of addresses. It also watches for quorum loss and for address
-// conflicts, and reports both.
+// Package server assembles the daemon's API, and has its routes: the requests of operators on the control socket, and
+// those of other members on the node port. The work is done by its parts, which never import this package:
 //
-// The server reads the lease and the addresses but decides about neither. It asks the owner to move
-// and the leader to apply commands. Without --force it refuses a request that would leave no node
-// serving the addresses.
+//   - status gathers the facts, and cannot change the cluster;
+//   - commands changes the cluster;
+//   - diagnose is the daemon's side of doctor;
+//   - forward takes a request to the leader or to a member, and view has the look-ups that the parts share;
+//   - quorum watches for a missing leader, and preflight tests a change before it is made.
+//
+// A new route needs a path and a role in package api, a handler in one of the parts, and a line in routes.go.
 package server

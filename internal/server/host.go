@@ -5,14 +5,12 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/conflict"
 	"github.com/raftvip/raftvip/internal/doctor"
 	"github.com/raftvip/raftvip/internal/keepalived"
 	"github.com/raftvip/raftvip/internal/network/clientpath"
-	"github.com/raftvip/raftvip/internal/service"
-	"github.com/raftvip/raftvip/internal/sys/systemctl"
-	"github.com/raftvip/raftvip/internal/transport/pki"
+	"github.com/raftvip/raftvip/internal/server/commands"
+	"github.com/raftvip/raftvip/internal/server/diagnose"
 	"github.com/raftvip/raftvip/vip"
 )
 
@@ -21,24 +19,13 @@ import (
 type Host interface {
 	clientpath.Host
 	conflict.Host
-	Observe(ctx context.Context, link string, ip netip.Addr, every time.Duration) (vip.Observation, error)
-	Reach(ctx context.Context, ip netip.Addr, every time.Duration) (vip.Observation, error)
-	Connect(ctx context.Context, address string) error
-	Hello(ctx context.Context, address string, secret pki.Secret, external *pki.External, nodeID string) (cluster.Hello, error)
-	Gather(context.Context, doctor.Subject) (doctor.Facts, error)
-	Probe(context.Context, doctor.Subject, doctor.Plan) (doctor.Probed, error)
-	LocalRoute(netip.Addr) (route string, found bool)
-	KeepalivedAtNextBoot(context.Context, []netip.Addr) []keepalived.Warning
+	diagnose.Host
+	commands.Watcher
 	KeepalivedDropIns() []string
-	UnitsOfProcesses(name string) map[int]string
 }
 
 // Linux is the real Host.
-type Linux struct {
-	conflict.Linux
-	// Child gathers the facts of a process with a raised priority. Without it, this process does.
-	Child *doctor.Child
-}
+type Linux struct{ diagnose.Linux }
 
 func (Linux) Observe(ctx context.Context, link string, ip netip.Addr, every time.Duration) (vip.Observation, error) {
 	return vip.Observe(ctx, link, ip, every)
@@ -48,40 +35,6 @@ func (Linux) Reach(ctx context.Context, ip netip.Addr, every time.Duration) (vip
 	return vip.Ping(ctx, ip, every)
 }
 
-func (Linux) Hello(ctx context.Context, address string, secret pki.Secret, external *pki.External, nodeID string) (cluster.Hello, error) {
-	return cluster.Ask(ctx, address, secret, external, nodeID)
-}
-
-func (Linux) Connect(ctx context.Context, address string) error { return cluster.Reach(ctx, address) }
-func (Linux) LocalRoute(ip netip.Addr) (string, bool)           { return doctor.LocalRoute(ip) }
-func (Linux) HasDefaultRoute(six bool) (bool, error)            { return doctor.HasDefaultRoute(six) }
-
-func (Linux) KeepalivedAtNextBoot(ctx context.Context, addrs []netip.Addr) []keepalived.Warning {
-	if !systemctl.Booted() {
-		return nil
-	}
-	return keepalived.Services{Root: "/"}.AtNextBoot(ctx, addrs)
-}
+func (Linux) HasDefaultRoute(six bool) (bool, error) { return doctor.HasDefaultRoute(six) }
 
 func (Linux) KeepalivedDropIns() []string { return keepalived.BlockingDropIns("/") }
-
-func (l Linux) Gather(ctx context.Context, s doctor.Subject) (doctor.Facts, error) {
-	if l.Child == nil {
-		return doctor.Gather(s)
-	}
-	return l.Child.Gather(ctx, s)
-}
-
-func (Linux) Probe(ctx context.Context, s doctor.Subject, plan doctor.Plan) (_ doctor.Probed, err error) {
-	plan.Local = s.Local
-	plan.Interfaces, err = doctor.Interfaces(s)
-	if err != nil {
-		return doctor.Probed{}, err
-	}
-	return doctor.Probe(ctx, plan)
-}
-
-// UnitsOfProcesses implements Host.
-func (Linux) UnitsOfProcesses(name string) map[int]string {
-	return service.UnitsOfProcesses("/proc", name)
-}

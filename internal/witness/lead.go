@@ -201,7 +201,7 @@ func (l *lead) State() *state.State {
 	return &joined
 }
 
-// Snapshot implements server.Reader. A witness has no checks and no addresses.
+// Snapshot implements view.Reader. A witness has no checks and no addresses.
 func (l *lead) Snapshot() snapshot.Group {
 	return snapshot.Group{ID: l.id, Owner: l.View(), State: l.State(), Checks: noChecks.Report(), Addresses: vip.Status{Applied: true}}
 }

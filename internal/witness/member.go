@@ -29,6 +29,9 @@ import (
 	"github.com/raftvip/raftvip/internal/machine"
 	"github.com/raftvip/raftvip/internal/owner"
 	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/commands"
+	"github.com/raftvip/raftvip/internal/server/status"
+	"github.com/raftvip/raftvip/internal/server/view"
 	"github.com/raftvip/raftvip/internal/transport/pki"
 	"github.com/raftvip/raftvip/internal/transport/port"
 	"github.com/raftvip/raftvip/internal/wait"
@@ -205,7 +208,7 @@ func (m *member) open() (_ *store.DataDir, _ *running, err error) {
 	branch.Know(r.Node.IsMemberAt)
 	branch.FollowNames(r.Node.ServerNames)
 	r.Serve(server.Config{
-		Host: server.Linux{}, Daemon: idleDaemon{r.groupViews}, File: server.NoFile{}, Reports: r, Checks: noChecks,
+		Host: server.Linux{}, Daemon: idleDaemon{r.groupViews, r.mover}, File: server.NoFile{}, Reports: r, Checks: noChecks,
 		Program: m.program, Started: m.started, Log: m.log,
 	})
 	told, err := json.Marshal(health.NodeReport{GroupReport: health.GroupReport{Check: noChecks.Report()}, Program: m.program})
@@ -277,14 +280,23 @@ func (r *running) groups() []*lead {
 	return out
 }
 
-func (r *running) groupViews() []server.GroupView {
-	var out []server.GroupView
+func (r *running) groupViews() []view.Group {
+	var out []view.Group
 	for _, l := range r.groups() {
-		out = append(out, server.GroupView{
-			ID: l.id, Name: r.Node.GroupName(l.id), Group: l.group, Owner: l, Reader: l, Apply: l.group.Apply,
+		out = append(out, view.Group{
+			ID: l.id, Name: r.Node.GroupName(l.id), Raft: l.group, Owner: l, Reader: l,
 		})
 	}
 	return out
+}
+
+func (r *running) mover(group string) commands.Mover {
+	for _, l := range r.groups() {
+		if l.id == group {
+			return l
+		}
+	}
+	return nil
 }
 
 // keepLeads hands over what this node is elected to lead, until ctx ends.
@@ -325,7 +337,7 @@ func (m *member) leave(ctx context.Context) (string, error) {
 	case r.Node.Removed():
 		return "the cluster had removed it already", nil
 	}
-	done, err := r.Server.LeaveCluster(ctx, api.LeaveRequest{})
+	done, err := r.Server.Members.Leave(ctx, api.LeaveRequest{})
 	return done.Message, err
 }
 
@@ -422,12 +434,16 @@ func find(all []string, begins string) (string, error) {
 }
 
 // idleDaemon is the server.Daemon of a member that only votes.
-type idleDaemon struct{ groups func() []server.GroupView }
+type idleDaemon struct {
+	groups func() []view.Group
+	mover  func(group string) commands.Mover
+}
 
-func (d idleDaemon) Groups() []server.GroupView { return d.groups() }
-func (idleDaemon) Routers() []server.Routers    { return nil }
-func (idleDaemon) Describe(*health.NodeReport)  {}
-func (idleDaemon) Leave()                       {} // the process serves other clusters too
+func (d idleDaemon) Groups() []view.Group              { return d.groups() }
+func (d idleDaemon) Mover(group string) commands.Mover { return d.mover(group) }
+func (idleDaemon) Routers() []status.VirtualRouters    { return nil }
+func (idleDaemon) Describe(*health.NodeReport)         {}
+func (idleDaemon) Leave()                              {} // the process serves other clusters too
 
 func (idleDaemon) Reload(context.Context, api.ReloadRequest) (api.ReloadResult, error) {
 	return api.ReloadResult{}, errors.New("a witness has no configuration file")

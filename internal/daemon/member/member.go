@@ -15,6 +15,7 @@ import (
 	"github.com/raftvip/raftvip/internal/server"
 	"github.com/raftvip/raftvip/internal/server/audit"
 	"github.com/raftvip/raftvip/internal/server/outage"
+	"github.com/raftvip/raftvip/internal/server/quorum"
 )
 
 // A Member is one node of one cluster.
@@ -24,7 +25,7 @@ type Member struct {
 	Server *server.Server
 	// Peers has the routes for other members, and Control those for operators.
 	Peers, Control *http.ServeMux
-	Quorum         *server.QuorumWatch
+	Quorum         *quorum.Watch
 	// Outages has what this node knows, and the history lacks.
 	Outages outage.Log
 	// Address advertises another address when this host loses the present one.
@@ -45,7 +46,7 @@ func Open(o cluster.Options, host advertise.Host, file func() *config.Config) (*
 	if o.Advertise, err = advertise.Address(host, o.Identity, c, cache.Addresses, placement.FileAddresses(c)); err != nil {
 		return nil, err
 	}
-	m := &Member{Peers: http.NewServeMux(), Control: http.NewServeMux(), Quorum: server.NewQuorumWatch(o.Log), restart: make(chan struct{})}
+	m := &Member{Peers: http.NewServeMux(), Control: http.NewServeMux(), Quorum: quorum.NewWatch(o.Log), restart: make(chan struct{})}
 	o.Listen, o.Handler, o.RaftLog = advertise.Listen(o.Identity, c), audit.Requests(o.Log, m.Peers), o.Log
 	o.Restart = sync.OnceFunc(func() { close(m.restart) })
 	if m.Node, err = cluster.OpenNode(o); err != nil {
@@ -78,7 +79,7 @@ func (m *Member) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	watchers.Go(func() { m.Address.Run(ctx) })
-	watchers.Go(func() { m.Server.WatchQuorum(ctx) })
+	watchers.Go(func() { m.Server.Poller.Run(ctx) })
 	return m.Node.Run(ctx)
 }
 

@@ -31,7 +31,7 @@ const maxPageConns = 256
 // Page returns the read-only HTTP handler: metrics, the status page and the monitoring endpoints.
 func (o *Observers) Page() http.Handler {
 	s := statuspage.Source{
-		Status: o.publicStatus, History: func() []api.Move { return public(o.Server.History()) }, Alive: func() error { return nil },
+		Status: o.publicStatus, History: func() []api.Move { return public(o.Server.History.Moves()) }, Alive: func() error { return nil },
 		Changed: func() <-chan struct{} { return nil }, Outages: &o.outages,
 	}
 	if o.Node != nil {
@@ -41,7 +41,7 @@ func (o *Observers) Page() http.Handler {
 	return statuspage.Handler(s)
 }
 
-func (o *Observers) publicStatus() api.Status { return public(o.Server.StatusHere()) }
+func (o *Observers) publicStatus() api.Status { return public(o.Server.Status.Here()) }
 
 // public omits what may hold a password, because the page needs no login: the output of commands, and the queries of URLs.
 func public[T any](v T) T {

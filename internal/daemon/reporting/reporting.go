@@ -24,6 +24,7 @@ import (
 	routedpair "github.com/raftvip/raftvip/internal/pair/routed"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/server"
+	"github.com/raftvip/raftvip/internal/server/status"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 	"github.com/raftvip/raftvip/internal/wait"
 	"github.com/raftvip/raftvip/vip/route"
@@ -42,7 +43,7 @@ type Config struct {
 	Node    *cluster.Node
 	Runners *grouprunner.Set
 	// Routers are the virtual routers of this node.
-	Routers func() []server.Routers
+	Routers func() []status.VirtualRouters
 	// Kernel receives routes, rules and static addresses. It is nil on a witness.
 	Kernel route.Kernel
 	// Snapshots says when this node's state may have changed. Inputs is notified when the owners must
@@ -120,7 +121,7 @@ func New(c Config) *Observers {
 	o.Hooks = hook.New(hook.Config{
 		Log: c.Log, File: c.File, Present: o.presentForHooks, Snapshots: c.Snapshots, Runner: cmp.Or[hook.Runner](c.RunHook, o.runner), Started: c.Checks.Started, Say: c.Service.Status,
 		Path: filepath.Join(c.DataDir, hooksFile), Changed: c.Inputs,
-		Status: func() api.Status { return o.Server.StatusHere() }, Public: public[api.Status],
+		Status: func() api.Status { return o.Server.Status.Here() }, Public: public[api.Status],
 	})
 	if c.Passive {
 		o.passive.Store(true)

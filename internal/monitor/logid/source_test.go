@@ -27,7 +27,7 @@ var spelledOut = map[string][]string{
 	"internal/check Quorum * for tracked process *": {"info Quorum gained for tracked process *", "warn Quorum lost for tracked process *"},
 	"internal/hook (*) Entering * STATE":            {"info (*) Entering MASTER STATE", "info (*) Entering BACKUP STATE", "info (*) Entering FAULT STATE", "info (*) Entering * STATE"},
 	"internal/hook * *":                             {"varies startup_script *", "varies shutdown_script *"},
-	"internal/server *": {
+	"internal/server/quorum *": {
 		"warn no quorum: * of * voters answer; missing: *", "warn no leader, though * of * voters answer",
 		"warn this node cannot hear the leader, although other members know one; * of * voters answer",
 	},

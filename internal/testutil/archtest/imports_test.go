@@ -213,7 +213,14 @@ func TestDaemonLinksNoCloudSDK(t *testing.T) {
 // leaseReaders may depend on cluster/group, and on vip as well. TestOnlyListedPackagesCanOpenAGate limits what they may use.
 var leaseReaders = []string{
 	"internal/owner",               // turns a lease into addresses
-	"internal/server",              // reports both through the API
+	"internal/server",              // assembles the API
+	"internal/server/view",         // reads the groups for the API
+	"internal/server/status",       // reports both through the API
+	"internal/server/commands",     // asks the owner to move, and the leader to apply
+	"internal/server/diagnose",     // reports both to doctor
+	"internal/server/forward",      // finds the leader
+	"internal/server/quorum",       // finds the missing voters
+	"internal/server/preflight",    // reads no lease, but reaches cluster/store through internal/health
 	"internal/daemon/grouprunner",  // builds the owner of each group
 	"internal/daemon/reporting",    // passes the status to metrics and hooks
 	"internal/daemon/tiebreak",     // builds the tie-breakers of a pair
@@ -313,14 +320,14 @@ func TestInternalPackagesHaveOnlyListedImporters(t *testing.T) {
 		by     []string
 		reason string
 	}{
-		"internal/owner":       {[]string{"internal/node/snapshot", "internal/daemon/reporting", "internal/server", "internal/daemon/grouprunner", "internal/daemon", "internal/witness"}, "grouprunner builds the owner; the other listed packages only read it or request a move"},
+		"internal/owner":       {[]string{"internal/node/snapshot", "internal/daemon/reporting", "internal/server/commands", "internal/server/quorum", "internal/server/status", "internal/server/view", "internal/daemon/grouprunner", "internal/daemon", "internal/witness"}, "grouprunner builds the owner; the other listed packages only read it or request a move"},
 		"internal/owner/gates": {[]string{"internal/vrrp", "internal/daemon/grouprunner"}, "a group's gates can extend its deadline in the kernel"},
 		"internal/pair":        {[]string{"cluster", "cluster/group", "internal/pair/lan", "internal/pair/cloud", "internal/daemon/tiebreak", "internal/lab/compat"}, "pair.Vote can grant the third vote, and a lease from the LAN"},
-		"internal/health": {[]string{"internal/server", "internal/server/outage", "internal/daemon/grouprunner", "internal/daemon", "internal/witness", "internal/network/knock"},
+		"internal/health": {[]string{"internal/server", "internal/server/commands", "internal/server/diagnose", "internal/server/preflight", "internal/server/status", "internal/server/view", "internal/server/outage", "internal/daemon/grouprunner", "internal/daemon", "internal/witness", "internal/network/knock"},
 			"health reports must reach the owner only through the policy"},
 		"internal/dataplane/loopback": {[]string{"internal/daemon/grouprunner", "internal/cli"}, "its addresses answer without a lease"},
-		"internal/placement":          {[]string{"internal/dataplane", "internal/dataplane/loopback", "internal/node/configfile", "internal/vrrp", "internal/conflict", "internal/daemon/grouprunner", "internal/daemon/member", "internal/daemon/reporting", "internal/server", "internal/daemon", "internal/daemon/twocards", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
-		"internal/vrrp":               {[]string{"internal/server", "internal/daemon/grouprunner", "internal/daemon"}, "the owner reaches VRRP only through an interface"},
+		"internal/placement":          {[]string{"internal/dataplane", "internal/dataplane/loopback", "internal/node/configfile", "internal/vrrp", "internal/conflict", "internal/daemon/grouprunner", "internal/daemon/member", "internal/daemon/reporting", "internal/server", "internal/server/commands", "internal/server/diagnose", "internal/server/preflight", "internal/server/status", "internal/daemon", "internal/daemon/twocards", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
+		"internal/vrrp":               {[]string{"internal/server/status", "internal/daemon/grouprunner", "internal/daemon"}, "the owner reaches VRRP only through an interface"},
 		"internal/dataplane":          {[]string{"internal/daemon/grouprunner", "internal/daemon", "internal/cli"}, "the data plane can add addresses to the kernel"},
 		"internal/hook":               {[]string{"internal/daemon/reporting", "internal/monitor/dump"}, "only reporting passes the node's state to hooks"},
 		"internal/daemon/grouprunner": {[]string{"internal/daemon/reporting", "internal/daemon"}, "the API reaches a group's runner only through an interface"},

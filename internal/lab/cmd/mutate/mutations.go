@@ -68,7 +68,7 @@ var mutations = []mutation{
 	},
 	{
 		"sim-P7", "status does not count a voter whose test write fails",
-		"internal/server/survival.go", `n.DiskFault == "" && `, "",
+		"internal/server/status/survival.go", `n.DiskFault == "" && `, "",
 		inSimulation + "-seed 3 -faults 10 -only read-only", `P7: .*`,
 	},
 	{
@@ -103,7 +103,7 @@ var mutations = []mutation{
 	},
 	{
 		"growth", "the goroutines of a request end with it",
-		"internal/server/status.go", "asked.Go(func() { answers = ask() })", "asked.Go(func() { answers = ask() }); for range 20 { go func() { select {} }() }",
+		"internal/server/status/status.go", "asked.Go(func() { answers = ask() })", "asked.Go(func() { answers = ask() }); for range 20 { go func() { select {} }() }",
 		e2e + "^TestSoakOfRandomFaultsKeepsOneOwner$", `goroutines grew.*`,
 	},
 	{
@@ -114,14 +114,14 @@ var mutations = []mutation{
 	},
 	{
 		"year", "an address that was acknowledged is there",
-		"internal/server/addresses.go", "srv.Node.Apply(ctx, state.Command{AddVIP:", "func(state.Command) error { return nil }(state.Command{AddVIP:",
+		"internal/server/commands/addresses.go", "ad.Node.Apply(ctx, state.Command{AddVIP:", "func(state.Command) error { return nil }(state.Command{AddVIP:",
 		// The first step of this seed is "vip add".
 		"RAFTVIP_YEAR_SEED=86 RAFTVIP_YEAR_PROBE_MS=20 " + e2e + "^TestRandomOperatorCommandsKeepTheClusterConsistent$", inVain + `all nodes to tell the same after vip add.*addresses are.*`,
 	},
 	{
 		"linearizable", "a change is acknowledged only when it is committed",
-		"internal/server/addresses.go", "return api.Done{}, srv.Node.Apply(ctx, state.Command{DelVIP: &ip})",
-		"go srv.Node.Apply(context.Background(), state.Command{DelVIP: &ip}); return api.Done{}, nil",
+		"internal/server/commands/addresses.go", "return api.Done{}, ad.Node.Apply(ctx, state.Command{DelVIP: &ip})",
+		"go ad.Node.Apply(context.Background(), state.Command{DelVIP: &ip}); return api.Done{}, nil",
 		e2e + "^TestConcurrentChangesAreLinearizable$ -count=5 -failfast", `not linearizable \(Illegal\)`,
 	},
 	{
@@ -146,7 +146,7 @@ var mutations = []mutation{
 	},
 	{
 		"hostile-latency", "a change waits for nothing but its commit",
-		"internal/server/tokens.go", "if in.TTL <= 0 ||", "if in.Uses == 1 && in.TTL == time.Hour { time.Sleep(5100 * time.Millisecond) }; if in.TTL <= 0 ||",
+		"internal/server/commands/tokens.go", "if in.TTL <= 0 ||", "if in.Uses == 1 && in.TTL == time.Hour { time.Sleep(5100 * time.Millisecond) }; if in.TTL <= 0 ||",
 		e2e + "^TestClusterServesUnderHostileTraffic$/^noise", `a change took [5-9]\.\d+s`,
 	},
 	{
@@ -171,8 +171,8 @@ var mutations = []mutation{
 	},
 	{
 		"fuzz-api", "a request that is refused changes nothing",
-		"internal/server/addresses.go", "return api.Done{}, srv.Node.Apply(ctx, state.Command{DelVIP: &ip})",
-		`srv.Node.Apply(ctx, state.Command{DelVIP: &ip}); return api.Done{}, state.Refuse(state.CodeNotFound, "", "no")`,
+		"internal/server/commands/addresses.go", "return api.Done{}, ad.Node.Apply(ctx, state.Command{DelVIP: &ip})",
+		`ad.Node.Apply(ctx, state.Command{DelVIP: &ip}); return api.Done{}, state.Refuse(state.CodeNotFound, "", "no")`,
 		"test -count=5 -failfast -vet=off -ldflags=-w ./internal/daemon -run ^FuzzAPI$", `\S+ refuses .* and changes`,
 	},
 	{
