@@ -35,6 +35,7 @@ func (tk *Tracking) AcceptClosed(ctx context.Context, in api.AcceptClosedRequest
 	return done, nil
 }
 
+// ForgetPort is a member's side of AcceptClosed.
 func (tk *Tracking) ForgetPort(ctx context.Context, in api.AcceptClosedRequest) (struct{}, error) {
 	return struct{}{}, tk.Knocker.Forget(ctx, in.Port)
 }

@@ -223,6 +223,7 @@ func onDev(prefix netip.Prefix, dev string) string {
 	return prefix.String() + "@" + dev
 }
 
+// Delete removes an address from the cluster.
 func (ad *Addresses) Delete(ctx context.Context, in api.VIPRequest) (api.Done, error) {
 	ad.Changing.Lock()
 	defer ad.Changing.Unlock()

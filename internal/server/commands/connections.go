@@ -61,6 +61,7 @@ func (tf *Traffic) groupOrAll(name string) (string, error) {
 	return t.ID, err
 }
 
+// DrainProgress reports on this node's connections.
 func (tf *Traffic) DrainProgress(_ context.Context, in api.ConnectionsRequest) (api.DrainProgress, error) {
 	group, err := tf.groupOrAll(in.Group)
 	if err != nil {
@@ -69,6 +70,7 @@ func (tf *Traffic) DrainProgress(_ context.Context, in api.ConnectionsRequest) (
 	return tf.Connections.Progress(group), nil
 }
 
+// SetDrainLimit sets how long this node's next move drains.
 func (tf *Traffic) SetDrainLimit(_ context.Context, in drainLimit) (api.Done, error) {
 	if in.Limit != nil {
 		if err := config.CheckDrain(*in.Limit); err != nil {

@@ -114,6 +114,7 @@ func (dr *Drains) inFault(t view.Group, name string) bool {
 	return slices.ContainsFunc(dr.View.Reporting(t, dr.View.Reports()), func(n policy.Node) bool { return n.ID == node.ID && len(n.Faults) > 0 })
 }
 
+// Drain is the leader's side of drain and undrain.
 func (dr *Drains) Drain(ctx context.Context, in api.DrainRequest) (api.Done, error) {
 	groups, shown, where := dr.View.Groups(), dr.View.ShownGroups(), ""
 	if in.Group != "" {

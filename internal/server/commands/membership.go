@@ -63,6 +63,7 @@ func ofGroups(names []string) string {
 	return " in group " + strings.Join(names, ", ")
 }
 
+// Remove is the leader's side of a removal.
 func (mem *Members) Remove(ctx context.Context, in api.NodeRequest) (api.Done, error) {
 	n, left, err := mem.removeNode(ctx, in)
 	if err != nil {
@@ -283,6 +284,7 @@ func quorumWithout(voters map[string]bool, removed string) (silent []string, ok 
 	return silent, 2*answering > left
 }
 
+// Promote makes a member a voter, if it has caught up.
 func (mem *Members) Promote(ctx context.Context, in api.NodeRequest) (api.Done, error) {
 	s := mem.Node.State()
 	n, ok := s.NodeByName(in.Node)

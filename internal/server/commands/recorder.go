@@ -49,6 +49,7 @@ func (rc *Recorder) NoteTerm(ctx context.Context, group string, term uint64, tex
 	}
 }
 
+// NoteMove adds a remark to the history of a group that this node leads.
 func (rc *Recorder) NoteMove(ctx context.Context, in api.NoteRequest) (api.Done, error) {
 	if len(in.Note) > maxHistoryText {
 		return api.Done{}, state.Refuse(state.CodeBadRequest, "", "note: must be at most %d bytes", maxHistoryText)
@@ -71,6 +72,7 @@ func (rc *Recorder) RecordOutages(ctx context.Context) {
 // PathOutage gives the leader of a group an outage.Offer.
 const PathOutage = "/v1/outage"
 
+// AcceptOutage takes an entry that another member could not commit.
 func (rc *Recorder) AcceptOutage(ctx context.Context, in outage.Offer) (struct{}, error) {
 	rc.outageSource().Accept(ctx, in, rc.Log)
 	return struct{}{}, nil

@@ -14,7 +14,7 @@ import (
 // rotatedWithin bounds how long an operator waits for the end of a rotation.
 const rotatedWithin = 35 * time.Second
 
-// BeginRotation is the leader's part of rotateSecret.
+// BeginRotation is the leader's part of RotateSecret.
 func (tru *Trust) BeginRotation(ctx context.Context, in api.RotateRequest) (api.Rotated, error) {
 	if !tru.View.DefaultRaft().Status().Leading {
 		return api.Rotated{}, state.Refuse(state.CodeNotLeader, "try again", "node %s is not the leader", tru.Node.Self().Name)

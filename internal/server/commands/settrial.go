@@ -63,6 +63,7 @@ func (se *Settings) tryEverywhere(ctx context.Context, c state.SetCommand) []tri
 	})
 }
 
+// TryHere says what new settings would do on this node.
 func (se *Settings) TryHere(ctx context.Context, c state.SetCommand) (t trial, _ error) {
 	asked, err := c.AppliedTo(state.Settings{})
 	if err != nil || se.Services == nil {

@@ -77,6 +77,7 @@ const (
 	MaxTokenUses = 100
 )
 
+// CreateToken commits a join token on the leader.
 func (tru *Trust) CreateToken(ctx context.Context, in api.TokenRequest) (api.Token, error) {
 	token, record, err := tru.newToken(in)
 	if err == nil {
@@ -120,10 +121,12 @@ func NewToken(secret pki.Secret, ttl time.Duration, uses int) (pki.Token, state.
 	return token, state.TokenRecord{ID: token.ID, Hash: token.Hash(), Created: now, Expires: now.Add(ttl), Uses: uses}, nil
 }
 
+// RevokeToken drops a join token on the leader.
 func (tru *Trust) RevokeToken(ctx context.Context, in api.TokenRevoke) (api.Done, error) {
 	return api.Done{}, tru.Node.Apply(ctx, state.Command{DropToken: &in.ID})
 }
 
+// Tokens lists the join tokens without their text, by expiry.
 func (tru *Trust) Tokens() []api.Token {
 	var out []api.Token
 	for _, t := range tru.Node.LastKnownState().Tokens {

@@ -89,6 +89,7 @@ func (tk *Tracking) surveyService(ctx context.Context, in api.TrackRequest) (war
 	return warnings, nil
 }
 
+// DescribeUnit says what this node knows about a service.
 func (tk *Tracking) DescribeUnit(ctx context.Context, in api.TrackRequest) (unitAnswer, error) {
 	if err := state.CheckService(in.Service); err != nil || tk.Services == nil {
 		return unitAnswer{Absent: true}, err

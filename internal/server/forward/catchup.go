@@ -61,7 +61,7 @@ func (fw *Forwarder) ReadIndex(context.Context, struct{}) (uint64, error) {
 // changeWait limits how long a node waits for a change that it has requested to reach it.
 const changeWait = time.Second
 
-// Change is askLeader for a change. It also waits for this node to apply the change, so that the
+// Change is ToLeader for a change. It also waits for this node to apply the change, so that the
 // operator's next command here shows it.
 func Change[In, Out any](ctx context.Context, fw *Forwarder, path string, in In, here func(context.Context, In) (Out, error)) (Out, error) {
 	out, err := ToLeader(ctx, fw, path, in, here)

@@ -67,7 +67,7 @@ const (
 		"if it runs keepalived, use raftvip migrate; otherwise choose a free address"
 )
 
-// Addresses is probe for commands that run without a daemon. It returns the error of the first
+// Addresses is Address for commands that run without a daemon. It returns the error of the first
 // unusable address, and a warning for each address outside its interface's subnets.
 func Addresses(ctx context.Context, addrs []state.Address, force bool) (warnings []string, err error) {
 	links, err := machineLinks()

@@ -11,7 +11,7 @@ import (
 	"github.com/raftvip/raftvip/internal/machine"
 )
 
-// This file finds applications that work on a LAN, and fail or lose data in a cloud.
+// This file finds setups that work on a LAN, and fail or lose data in a cloud.
 
 // HookAdvice warns that notify_master may promote a database while the provider still delivers to the previous one.
 func HookAdvice(file *config.Config, instances []state.Instance) []doctor.Problem {
@@ -26,7 +26,7 @@ func HookAdvice(file *config.Config, instances []state.Instance) []doctor.Proble
 	}}
 }
 
-// HookWarnings is hookAdvice for init and set.
+// HookWarnings is HookAdvice for init and set.
 func HookWarnings(file *config.Config, instances []state.Instance) []string {
 	return warningsOf(HookAdvice(file, instances))
 }

@@ -79,7 +79,7 @@ func (rep *Reporter) Full(ctx context.Context) api.Status {
 	return rep.build(func(t view.Group) Ownership { return rep.Owners.Find(ctx, t) }, func() map[string]bool { return rep.probeSilent(ctx) })
 }
 
-// Here is Status without requests to other nodes, for callers that poll often.
+// Here is Full without requests to other nodes, for callers that poll often.
 func (rep *Reporter) Here() api.Status {
 	if rep.Node == nil {
 		return rep.Standalone()
@@ -412,7 +412,7 @@ func (rep *Reporter) hooks() []api.Hook {
 	return rep.Observers.HookRuns()
 }
 
-// Standalone is Status of a daemon without a cluster.
+// Standalone is the status of a daemon without a cluster.
 func (rep *Reporter) Standalone() api.Status {
 	c := rep.View.File()
 	st := api.Status{

@@ -10,6 +10,7 @@ import (
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
+// VIPs lists the virtual addresses with their owners.
 func (ow *Owners) VIPs(ctx context.Context) []api.VIP {
 	s := ow.Node.LastKnownState()
 	owners := make(map[string]string) // by group

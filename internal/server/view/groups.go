@@ -150,10 +150,12 @@ func (v *View) Owns() bool {
 	return slices.ContainsFunc(v.Groups(), func(t Group) bool { return t.Owner.View().Owning })
 }
 
+// ServicesOf returns the services that this node tracks for a group.
 func (v *View) ServicesOf(t Group) []string {
 	return service.Of(t.State().Instances, v.File(), v.from.Node.LastKnownState())
 }
 
+// TracksAny reports whether any of a wrapper's instances is tracked.
 func TracksAny(tracked, instances []string) bool {
 	return slices.ContainsFunc(instances, func(one string) bool { return slices.Contains(tracked, one) })
 }
@@ -166,6 +168,7 @@ func (v *View) TrackedServices() (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
+// CountAddresses counts the addresses of all instances.
 func CountAddresses(instances []state.Instance) int {
 	n := 0
 	for _, in := range instances {
@@ -186,6 +189,7 @@ func (v *View) OwnerName(t Group) string {
 	return ""
 }
 
+// LeaderName returns the name of a group's leader, or "".
 func (v *View) LeaderName(t Group) string {
 	return v.from.Node.LastKnownState().Nodes[t.Raft.Status().LeaderID].Name
 }

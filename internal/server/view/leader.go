@@ -5,7 +5,7 @@ import (
 	"github.com/raftvip/raftvip/internal/display"
 )
 
-// NoLeaderOf is noLeader for any group.
+// NoLeaderOf is NoLeader for any group.
 func (v *View) NoLeaderOf(t Group) error {
 	if t.ID == state.DefaultGroup {
 		return v.NoLeader()
@@ -30,6 +30,7 @@ func (v *View) Unconfirmed() *state.Refusal {
 	return state.Refuse(state.CodeNoLeader, `see "raftvip status", and try again`, "%s was elected leader, but no majority of the voters has acknowledged its heartbeats", v.from.Node.Self().Name)
 }
 
+// NoLeader is the refusal of a node that knows no leader, with the reason.
 func (v *View) NoLeader() *state.Refusal {
 	if phase := v.from.Node.Phase(); phase != "" {
 		return state.Refuse(state.CodeNoLeader, `see "raftvip status"`, "this node is not in a cluster yet: %s", phase)

@@ -33,6 +33,7 @@ func (v *View) Electable(t Group, leads Raft) []policy.Node {
 	return v.candidates(t, v.Reports(), func(id string) bool { return Contact(leads.LastAck).Recent(s, id) })
 }
 
+// NoNode is the refusal for a name that no member has.
 func NoNode(s *state.State, name string) error {
 	return state.Refuse(state.CodeNotFound, "the nodes are: "+strings.Join(s.NodeNames(), ", "), "no node %s", name)
 }
