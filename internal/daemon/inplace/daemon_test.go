@@ -501,8 +501,14 @@ func TestRestartIsOrdinaryWhereItCannotBeInPlace(t *testing.T) {
 		t.Run(why, func(t *testing.T) {
 			log := new(logBuffer)
 			build := func(t *testing.T, w *dt.World) {
-				pair(t, w)
-				w.Machines[0].Log = log
+				owner, standby := w.Add(file(150)), w.Add(file(100))
+				owner.Log = log // a running daemon reads this field without a lock
+				owner.Init()
+				owner.Start()
+				w.AwaitVoters(owner)
+				testutil.Must(t, standby.Join(owner, dt.JoinOptions{}))
+				standby.Start()
+				w.AwaitVoters(owner, standby)
 			}
 			run(t, build, func(s site) {
 				prepare(s)
