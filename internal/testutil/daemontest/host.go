@@ -38,7 +38,7 @@ func (p *process) Port() net.Listener {
 func (p *process) Dial(ctx context.Context, _ *net.Dialer, _, address string) (net.Conn, error) {
 	conn, err := p.w.Net.dial(ctx, p.IP, address)
 	if err == nil && p.isDead() {
-		conn.Close()
+		p.w.Net.discard(conn)
 		return nil, errRefused
 	}
 	return conn, err

@@ -141,6 +141,15 @@ func (n *Network) unplug(ip netip.Addr) {
 	n.Reset(ip)
 }
 
+// discard closes a connection that a killed daemon has opened, and takes it out of the count. The
+// goroutines of that daemon go through an ordinary stop, which tries to hand over for a whole timeout.
+func (n *Network) discard(conn net.Conn) {
+	conn.Close()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.traffic.Connections--
+}
+
 // synRetry is the time after which Linux repeats the first packet of a connection.
 const synRetry = time.Second
 
