@@ -44,7 +44,7 @@ var mutations = []mutation{
 	{
 		"sim-P1", "a carried lease ends before its node releases the voters",
 		"cluster/group/fence.go", "f.endCarriedLocked()\n\tf.silenceLocked(term)", "f.silenceLocked(term)",
-		unit + "./cluster/group -run ^TestSimulationOfRestartsInPlaceKeepsOneOwner$", `P1 violated.*`,
+		unit + "./cluster/group -run ^TestSimulationOfRestartsInPlaceKeepsOneOwner$ -count=20 -failfast", `P1 violated.*`,
 	},
 	{
 		"sim-P2", "a witness stands for election when it alone has the newest log",
