@@ -24,6 +24,8 @@ type ownEnd struct {
 	// way is like end, but may be on a tunnel. returned is when it last ceased to be lost, or 0.
 	way      cloud.LocalEndpoint
 	returned time.Duration
+	// unheardAt is when this process last found that it had no report of its peer, or 0.
+	unheardAt time.Duration
 	// examined is the index of the last interface that Env.IsCard has judged, and isCard the result.
 	examined int
 	isCard   bool
@@ -62,19 +64,26 @@ func (s *Service) followOwnEnd() cloud.LocalEndpoint {
 	return o.end
 }
 
-// listensFrom returns cloud.Role.ListensFrom. The start-up delay is for a network that comes up late, so it ends when the peer is heard.
+// listensFrom returns cloud.Role.ListensFrom.
 func (s *Service) listensFrom(peer string) time.Duration {
-	s.ownEnd.mu.Lock()
-	returned := s.ownEnd.returned
-	s.ownEnd.mu.Unlock()
-	if slices.ContainsFunc(s.node.Reports(), func(r cluster.SeenReport) bool { return r.NodeID == peer }) {
-		return returned
+	isHeard := slices.ContainsFunc(s.node.Reports(), func(r cluster.SeenReport) bool { return r.NodeID == peer })
+	global, o := s.cfg.File().Global, &s.ownEnd
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !isHeard {
+		o.unheardAt = boottime.Now()
 	}
-	global := s.cfg.File().Global
+	return max(o.returned, endOfDelay(global, s.began, o.unheardAt))
+}
+
+// endOfDelay returns when the start-up delay ends, or 0. The delay is for a network that comes up late, so it ends when
+// the peer is heard. The node still listens then, because the peer's first heartbeat may arrive after its first report.
+func endOfDelay(global config.Global, began, unheardAt time.Duration) time.Duration {
+	end := global.DelayAfterBoot
 	if global.StartupDelay > 0 {
-		returned = max(returned, s.began+global.StartupDelay)
+		end = max(end, began+global.StartupDelay)
 	}
-	return max(returned, global.DelayAfterBoot)
+	return min(end, unheardAt)
 }
 
 // towardsPeer returns the local address at which the peer's packets arrive, if a running interface has it.
