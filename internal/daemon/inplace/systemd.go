@@ -22,6 +22,8 @@ import (
 const (
 	// askWithin limits a question to systemd, or to the installed program.
 	askWithin = 2 * time.Second
+	// scriptsUnit runs the checks and hooks.
+	scriptsUnit = "raftvip-scripts.service"
 	// FormatFlag is the flag of "raftvip version" that fails unless the program continues that Format.
 	FormatFlag = "continues"
 )
@@ -62,6 +64,10 @@ func (Systemd) Check(ctx context.Context) error {
 
 // checkRestart returns why the addresses must not stay through what systemd does around the two processes.
 func checkRestart(r systemctl.Restart) error {
+	// Scripts for keepalived fail over in that way. In place, a check would restart the daemon for ever.
+	if slices.Contains(r.Callers, scriptsUnit) {
+		return errors.New("a check or a hook has asked for it")
+	}
 	isForeign := func(unit string) bool { return !strings.HasPrefix(unit, "raftvip") }
 	// Without the daemon, nothing would move the addresses before that stop.
 	if i := slices.IndexFunc(r.StopsNext, isForeign); i >= 0 {

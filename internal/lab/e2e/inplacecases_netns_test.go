@@ -201,6 +201,21 @@ func TestRestartCaseOfAMigratedSite(t *testing.T) {
 	})
 }
 
+// The check is written for keepalived with nopreempt, and fails over by a restart.
+func TestRestartCaseOfACheckThatAsksForIt(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	f, lb1, lb2 := newPairFleet(t)
+	f.startBalancers()
+	must(t, lb1.WriteFile("/root/check", "#!/bin/sh\nif ip address | grep -q 192.0.2.10/ && ! pgrep -x haproxy; then systemctl restart keepalived; fi\n", 0o755))
+	must(t, lb2.WriteFile("/root/check", "#!/bin/sh\n", 0o755))
+	f.keepalivedPair(documentedVIP, "script_user root\n}\nvrrp_script web {\nscript /root/check\ninterval 2\nweight 2", "nopreempt", "track_script {", "web", "}")
+	f.startMasterFirst(documentedVIP)
+	f.migrateBoth("--keep-name")
+	f.run(lb1, "systemctl stop haproxy")
+	f.awaitPageFrom(lb2)
+	f.wantRestart(lb1, "a check or a hook has asked for it")
+}
+
 func TestRestartCaseOfASignal(t *testing.T) {
 	s := newDefaultRestartSite(t)
 	s.servesThrough("SIGTERM", time.Second, func() {

@@ -24,6 +24,8 @@ func RestartsThisService(ctx context.Context) bool {
 
 // A Restart is what systemd does around the two processes of a service that it restarts.
 type Restart struct {
+	// Callers are the services in which a systemctl waits for this restart.
+	Callers []string
 	// StopsNext are the units that it stops or restarts as soon as the service has stopped.
 	StopsNext []string
 	// Waiting are the services that are down until the next process is ready.
@@ -40,12 +42,12 @@ func RestartOfThisService(ctx context.Context) (Restart, error) {
 	if err != nil {
 		return Restart{}, err
 	}
-	const properties = "After,Before,ExecStop,ExecStopPost,ExecStartPre,InactiveExitTimestampMonotonic,ExecMainStartTimestampMonotonic"
+	const properties = "Names,After,Before,ExecStop,ExecStopPost,ExecStartPre,InactiveExitTimestampMonotonic,ExecMainStartTimestampMonotonic"
 	shown, err := Run(ctx, "show", "--property", properties, thisService())
-	return restartOf(parseJobs(list), shown), err
+	return restartOf(parseJobs(list), shown, Processes("/proc")), err
 }
 
-func restartOf(jobs []job, shown string) (r Restart) {
+func restartOf(jobs []job, shown string, all procfs.Procs) (r Restart) {
 	values := make(map[string]string)
 	for line := range strings.Lines(shown) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
@@ -55,6 +57,7 @@ func restartOf(jobs []job, shown string) (r Restart) {
 			r.StopCommands = append(r.StopCommands, command)
 		}
 	}
+	r.Callers = callersOf(all, strings.Fields(values["Names"]))
 	r.StopsNext = stopsAmong(jobs, strings.Fields(values["After"]))
 	later := strings.Fields(values["Before"])
 	for _, j := range jobs { // a restart's job becomes a start when its unit has stopped
@@ -68,6 +71,21 @@ func restartOf(jobs []job, shown string) (r Restart) {
 		r.StartDelay = started - began
 	}
 	return r
+}
+
+// callersOf returns the services in which a systemctl restarts the unit that has these names.
+func callersOf(all procfs.Procs, names []string) (services []string) {
+	restarts := func(word string) bool { return strings.HasSuffix(word, "restart") }
+	isName := func(word string) bool { return slices.Contains(names, word) || slices.Contains(names, word+".service") }
+	for _, p := range all {
+		if name, _ := p.Comm(); name != "systemctl" { // a process can end at any time
+			continue
+		}
+		if argv, _ := p.CmdLine(); slices.ContainsFunc(argv, restarts) && slices.ContainsFunc(argv, isName) {
+			services = append(services, ServiceOf(p))
+		}
+	}
+	return services
 }
 
 // thisService returns the unit of this process, or "".

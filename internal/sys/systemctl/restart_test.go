@@ -2,8 +2,10 @@ package systemctl
 
 import (
 	"os"
+	"path"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -38,11 +40,30 @@ After=db.service
 InactiveExitTimestampMonotonic=3500000
 `
 	want := Restart{Waiting: []string{"web.service"}, StopCommands: []string{"/usr/sbin/raftvip cleanup", "/bin/sh -c a ; b"}}
-	if got := restartOf(jobs, unit); !reflect.DeepEqual(got, want) {
+	if got := restartOf(jobs, unit, nil); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	want.StartDelay = 6 * time.Second
-	if got := restartOf(jobs, unit+"ExecStartPre={ path=/bin/sleep ; argv[]=/bin/sleep 6 ; ignore_errors=no ; pid=0 }"); !reflect.DeepEqual(got, want) {
+	if got := restartOf(jobs, unit+"ExecStartPre={ path=/bin/sleep ; argv[]=/bin/sleep 6 ; ignore_errors=no ; pid=0 }", nil); !reflect.DeepEqual(got, want) {
 		t.Errorf("with ExecStartPre=, got %+v, want %+v", got, want)
+	}
+}
+
+func TestCallerOfARestartIsFoundByEachNameOfTheUnit(t *testing.T) {
+	for line, want := range map[string][]string{
+		"systemctl restart keepalived":                     {"cron.service"},
+		"/bin/systemctl try-restart web raftvip.service":   {"cron.service"},
+		"systemctl restart web":                            nil,
+		"systemctl is-active keepalived":                   nil,
+		"logger about to run systemctl restart keepalived": nil,
+	} {
+		dir, argv := t.TempDir(), strings.Fields(line)
+		testutil.Must(t, os.Mkdir(dir+"/1", 0o700))
+		testutil.WriteFile(t, dir+"/1/comm", path.Base(argv[0])+"\n", 0o600)
+		testutil.WriteFile(t, dir+"/1/cmdline", strings.Join(argv, "\x00")+"\x00", 0o600)
+		testutil.WriteFile(t, dir+"/1/cgroup", "0::/system.slice/cron.service\n", 0o600)
+		if got := restartOf(nil, "Names=raftvip.service keepalived.service\n", Processes(dir)).Callers; !slices.Equal(got, want) {
+			t.Errorf("with the process %q, Callers = %q, want %q", line, got, want)
+		}
 	}
 }
