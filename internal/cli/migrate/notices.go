@@ -165,14 +165,15 @@ func outwaited(c *config.Config) time.Duration {
 	return 0
 }
 
-// timeoutNotices warns if a pause that keepalived rides out would now cause a failover.
+// timeoutNotices warns if a pause that keepalived rides out would now cause a failover. The cluster takes the
+// longest timeout of its members, and this machine cannot read their files.
 func timeoutNotices(c *config.Config) []notice {
 	waits := outwaited(c)
 	if waits == 0 {
 		return nil
 	}
 	return []notice{{
-		loss: fmt.Sprintf("a pause of the owner of %v now moves the addresses; keepalived waits at least %v", c.Raft.HeartbeatTimeout, waits),
+		loss: fmt.Sprintf("a pause of the owner of %v now moves the addresses, unless migrate finds a master hook on another machine; keepalived waits at least %v", c.Raft.HeartbeatTimeout, waits),
 		fix:  fmt.Sprintf(`if a needless failover costs more than a slow one, write "heartbeat_timeout %v" %s`, waits, intoRaftBlock),
 	}}
 }

@@ -19,7 +19,7 @@ const hookOnly = "vrrp_instance H {\ninterface lo\nvirtual_router_id 9\nnotify_m
 func TestShorterTimeoutHasTheLineThatPreventsIt(t *testing.T) {
 	onBackup(t, "no hook", instance, func(t *testing.T, h *fakeHost) {
 		testutil.Must(t, h.run(Options{DryRun: true}))
-		wantText(t, h.talk.String(), "a pause of the owner of 300ms now moves the addresses", `"heartbeat_timeout 3s"`)
+		wantText(t, h.talk.String(), "a pause of the owner of 300ms now moves the addresses, unless migrate finds a master hook on another machine", `"heartbeat_timeout 3s"`)
 
 		h.write(configfile.DefaultConfigPath, "raft {\nheartbeat_timeout 3s\n}\n")
 		testutil.Must(t, h.run(Options{}))
