@@ -83,9 +83,13 @@ func (w *wiring) Answers(m *daemontest.Machine, addr netip.Addr, yes bool) {
 	node := nodeOf(m)
 	w.recordOwner(m.Name, addr, yes)
 	a := w.judge.addresses[addr]
-	if a.answers[node] = yes; yes {
-		a.lastOwner = node
+	switch was := a.answers[node]; {
+	case yes && !was:
+		a.lastOwner, a.ownedAt[node] = node, time.Now()
+	case was && !yes: // of two that have overlapped, the one that ends later counts
+		a.lastOwner, a.lastHeld = node, time.Since(a.ownedAt[node])
 	}
+	a.answers[node] = yes
 	w.judge.observe()
 }
 

@@ -28,6 +28,7 @@ const (
 	flappingLink
 	returnedLink
 	rejoinedOwners
+	splitInGrace
 
 	// A register waits where VRRP guesses.
 	lostRegister
@@ -47,7 +48,7 @@ func (e exception) String() string {
 		lostPeerAndGateway: "lost-peer-and-gateway", loneStart: "lone-start", portWithoutArbiter: "port-without-arbiter",
 		partialGroup: "partial-group", deafSurvivor: "deaf-survivor", thirdMachine: "third-machine",
 		interruptedChange: "interrupted-change", laggingGateway: "lagging-gateway", slowDisk: "slow-disk", unwritableDisk: "unwritable-disk",
-		reconnection: "reconnection", flappingLink: "flapping-link", returnedLink: "returned-link", rejoinedOwners: "rejoined-owners",
+		reconnection: "reconnection", flappingLink: "flapping-link", returnedLink: "returned-link", rejoinedOwners: "rejoined-owners", splitInGrace: "split-in-grace",
 		lostRegister: "lost-register", peerHasVote: "peer-has-vote", unwritableVote: "unwritable-vote",
 		filteredProbes: "filtered-probes", unrankedProbes: "unranked-probes", lostProbes: "lost-probes",
 	}[e]
@@ -103,6 +104,13 @@ func (j *judge) silences(a *address) (s exceptions) {
 
 func (j *judge) starts(node int) bool { return time.Since(j.startedAt[node]) < j.c.startupHold() }
 
+// letsGoFirst reports whether a node whose link has returned leaves an address to the previous owner.
+// A stand-in of under a second does not count as that, if its peer has stayed the leader.
+func (j *judge) letsGoFirst(a *address, node int) bool {
+	isPrevious := a.lastOwner == node && (a.lastHeld >= time.Second || !j.c.runs(1-node))
+	return time.Since(j.repluggedAt[node]) < previousOwnerFirst && !isPrevious
+}
+
 // waitsOnLAN returns why a node may be silent under the LAN tie-breaker.
 func (j *judge) waitsOnLAN(a *address, node int) exceptions {
 	c, peer := j.c, 1-node
@@ -133,7 +141,7 @@ func (j *judge) waitsOnLAN(a *address, node int) exceptions {
 		unwritableDisk.when(j.unwritable[node].within(diskRetest) && c.hasPeer() || cannotStart(node)) |
 		reconnection.when(short && justMet) |
 		flappingLink.when(short && time.Since(j.flappedAt) < linksEvery) |
-		returnedLink.when(time.Since(j.repluggedAt[node]) < previousOwnerFirst && a.lastOwner != node) |
+		returnedLink.when(j.letsGoFirst(a, node)) |
 		filteredProbes.when(j.hindered.within(retest) && a.lastOwner != node) |
 		unrankedProbes.when(peerHasGroup && c.advertsDropped && !c.hasPeer())
 }
@@ -145,6 +153,7 @@ func (j *judge) waitsForVote(a *address, node int) exceptions {
 	needsElection := a.lastOwner != node || j.unwritable[node].since.Before(j.startedAt[node])
 	return loneStart.when(j.starts(node)) |
 		lostRegister.when(j.unregistered[node].within(retest)) |
+		returnedLink.when(j.letsGoFirst(a, node)) |
 		peerHasVote.when(j.ahead[peer].within(catchUp)) |
 		unwritableVote.when(unwritable && needsElection)
 }
@@ -162,7 +171,8 @@ func (j *judge) blindness(a *address) exceptions {
 // to answer. Two owners of a group that meet again must first hear each other.
 func (j *judge) overlaps(a *address) exceptions {
 	deaf := func(node int) bool { return j.free[node] && !j.c.receives(node, a.link) }
-	return deafSurvivor.when(deaf(0) || deaf(1)) | rejoinedOwners.when(time.Since(j.rejoinedAt) <= linksEvery)
+	return deafSurvivor.when(deaf(0) || deaf(1)) | rejoinedOwners.when(time.Since(j.rejoinedAt) <= linksEvery) |
+		splitInGrace.when(time.Since(j.splitInGraceAt) <= j.c.settledWithin())
 }
 
 // noteRejoin records a change of a link while both nodes already own one group.

@@ -22,6 +22,7 @@ var examples = map[exception]string{
 	flappingLink:       "one LAN at 30ms: n2 loses power; n1 loses its carrier; after 2ms n1 regains its carrier",
 	returnedLink:       "one LAN: n2 loses its carrier; n1 loses power; n2 regains its carrier",
 	rejoinedOwners:     "one LAN: the switch drops VRRP too; the daemons' port is blocked; after 3s n1 receives nothing",
+	splitInGrace:       "no gateway: the check of n1 fails; after 15ms the port of n1 is blocked",
 	lostRegister:       "register: the register is gone; n1 loses power",
 	peerHasVote:        "register: the daemons' port is blocked; n1 loses power",
 	unwritableVote:     "register: the tie-breaker is tested; after 10s the disk of n2 is read-only; n1 loses power",

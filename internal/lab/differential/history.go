@@ -27,6 +27,9 @@ const linksEvery = 100 * time.Millisecond
 // previousOwnerFirst is how long a standby whose link has returned waits for the previous owner.
 const previousOwnerFirst = 3 * time.Second
 
+// faultGrace is how long an owner whose tracked link has failed waits before it hands over.
+const faultGrace = 50 * time.Millisecond
+
 // A history is what the exceptions need to know of the past.
 type history struct {
 	c *conditions
@@ -53,6 +56,8 @@ type history struct {
 	rejoinedAt, rewiredAt, flappedAt time.Time
 	// repluggedAt is when a carrier of a node last returned.
 	repluggedAt [2]time.Time
+	// failedAt is when a check last began to fail, and splitInGraceAt when the daemons last lost each other within faultGrace after that.
+	failedAt, splitInGraceAt time.Time
 	// settings counts the runs of "tiebreak set". interrupted means that the daemons have been apart since one.
 	settings    int
 	interrupted bool
@@ -92,6 +97,9 @@ func (h *history) note(before *conditions) {
 		if !before.carrier(node, 0) && c.carrier(node, 0) && time.Since(h.rewiredAt) < linksEvery {
 			h.flappedAt = time.Now()
 		}
+		if !before.nodes[node].failing && c.nodes[node].failing {
+			h.failedAt = time.Now()
+		}
 		if before.nodes[node].failing && !c.nodes[node].failing { // the check is a tracked interface
 			h.repluggedAt[node] = time.Now()
 		}
@@ -103,6 +111,9 @@ func (h *history) note(before *conditions) {
 		if before.nodes[node].ports != c.nodes[node].ports || before.isolated != c.isolated || before.runs(node) != c.runs(node) {
 			h.rewiredAt = time.Now()
 		}
+	}
+	if before.together() && !c.together() && time.Since(h.failedAt) <= faultGrace {
+		h.splitInGraceAt = time.Now()
 	}
 	h.interrupted = (h.interrupted || h.settings > 0) && !c.together()
 	h.bridged.set(c.relays() && c.runs(0) && c.runs(1) && c.hasGateway(0) && c.hasGateway(1))

@@ -71,6 +71,9 @@ type address struct {
 	instance, link int
 	answers        [maxNodes]bool
 	lastOwner      int
+	// ownedAt is when a node last began to answer, and lastHeld for how long lastOwner did.
+	ownedAt  [maxNodes]time.Time
+	lastHeld time.Duration
 	// promised means that status has said that the last event would be survived.
 	promised bool
 	// expected is the manual's row for the last event, or nil.
@@ -81,7 +84,7 @@ type address struct {
 
 // A comparison is how raftvip differs from VRRP for one address.
 type comparison struct {
-	// rejoined means that rejoinedOwners applied when doubled began.
+	// rejoined means that rejoinedOwners or splitInGrace applied when doubled began.
 	rejoined bool
 	// faultAt is the time of the last event before unserved began.
 	faultAt time.Time
@@ -236,7 +239,7 @@ func (j *judge) compare(a *address, denied exception, m *moment) {
 	}
 	c.contested.set(theirs.plugged > 1)
 	if !c.doubled.on {
-		c.rejoined = overlaps.has(rejoinedOwners)
+		c.rejoined = overlaps.has(rejoinedOwners) || overlaps.has(splitInGrace)
 	}
 	bothHold := ours.plugged > 1 && theirs.plugged < 2 && !overlaps.has(deafSurvivor)
 	bothServe := ours.reached > 1 && theirs.reached < 2
