@@ -343,12 +343,24 @@ func (r Report) Arithmetic() string {
 	case 1:
 		return r.Instances[0].Arithmetic()
 	}
-	parts := make([]string, len(r.Instances))
-	for i, in := range r.Instances {
-		parts[i] = fmt.Sprintf("%s: %s", in.Name, in.Arithmetic())
+	isMany := len(r.Instances) > mostListed
+	var parts []string
+	for _, in := range r.Instances {
+		if text := in.Arithmetic(); !isMany || text != fmt.Sprint(in.Effective) {
+			parts = append(parts, in.Name+": "+text)
+		}
 	}
-	return fmt.Sprintf("%d = sum of %s", r.Priority, strings.Join(parts, ", "))
+	switch {
+	case !isMany:
+		return fmt.Sprintf("%d = sum of %s", r.Priority, strings.Join(parts, ", "))
+	case len(parts) == 0:
+		return fmt.Sprintf("%d = sum of %d instances", r.Priority, len(r.Instances))
+	}
+	return fmt.Sprintf("%d = sum of %d instances, with %s", r.Priority, len(r.Instances), strings.Join(parts[:min(len(parts), mostListed)], ", "))
 }
+
+// mostListed is how many instances Arithmetic shows. Of more, it shows only some that a check affects.
+const mostListed = 16
 
 // maxLine is the greatest length in bytes of a line of output in a reason.
 const maxLine = 120

@@ -3,6 +3,7 @@ package check
 import (
 	"encoding/json"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -211,6 +212,13 @@ func TestGroupReportCombinesItsInstances(t *testing.T) {
 	}
 	r := Combine([]InstanceReport{inst("A", 101, scriptRef("a", 6)), inst("B", 90)})
 	if got, want := r.Arithmetic(), "197 = sum of A: 107 = 101 + 6 a, B: 90"; got != want {
+		t.Errorf("Arithmetic = %q, want %q", got, want)
+	}
+	many := slices.Repeat(r.Instances[1:], 20)
+	if got, want := Combine(many).Arithmetic(), "1800 = sum of 20 instances"; got != want {
+		t.Errorf("Arithmetic = %q, want %q", got, want)
+	}
+	if got, want := Combine(append(many, r.Instances[0])).Arithmetic(), "1907 = sum of 21 instances, with A: 107 = 101 + 6 a"; got != want {
 		t.Errorf("Arithmetic = %q, want %q", got, want)
 	}
 	if got, want := Combine(r.Instances[1:]).Arithmetic(), "90"; got != want {
