@@ -152,12 +152,28 @@ func (f *follower) nextState(first bool) Present {
 func (f *follower) follow(running, ctx, final context.Context) {
 	defer f.commands.Wait()
 	defer f.order.setHolds(f, false)
-	var d done
-	var pace pacing
-	var before Present // the state of the last run
-	timer := time.NewTimer(time.Hour)
-	defer timer.Stop()
-	for first := true; final.Err() == nil; {
+	c := &course{first: true, timer: time.NewTimer(time.Hour)}
+	defer c.timer.Stop()
+	for f.catchUp(running, ctx, final, c) {
+		f.rest(final, c.timer)
+	}
+}
+
+// A course is what a follower remembers while it rests.
+type course struct {
+	done   done
+	pace   pacing
+	before Present // the state of the last run
+	first  bool    // no state has had its commands yet
+	timer  *time.Timer
+}
+
+// catchUp runs the commands that are due, and reports whether more may follow. It is apart from follow so that each
+// of a large file's followers rests with a small stack.
+func (f *follower) catchUp(running, ctx, final context.Context, at *course) (goesOn bool) {
+	d, pace, before, first, timer := at.done, at.pace, at.before, at.first, at.timer
+	defer func() { at.done, at.pace, at.before, at.first = d, pace, before, first }()
+	for final.Err() == nil {
 		select {
 		case <-f.wake: // discard the wake-up for the state that is read now
 		default:
@@ -181,8 +197,7 @@ func (f *follower) follow(running, ctx, final context.Context) {
 			d, pace = d.in(now), pacing{}
 		case d.repeatedBy(now) && pace.left(time.Now()) > 0:
 			timer.Reset(pace.left(time.Now()))
-			f.rest(final, timer)
-			continue
+			return true
 		case d.repeatedBy(now):
 			d, pace = d.in(now), pace.repeat(time.Now())
 		case now.State != Unknown && !d.is(now):
@@ -242,7 +257,7 @@ func (f *follower) follow(running, ctx, final context.Context) {
 			f.record.reached(now)
 		}
 		if now.Last {
-			return
+			return false
 		}
 		timer.Stop()
 		if len(calls) > 0 || !all {
@@ -251,8 +266,9 @@ func (f *follower) follow(running, ctx, final context.Context) {
 		if !all {
 			timer.Reset(pace.pause)
 		}
-		f.rest(final, timer)
+		return true
 	}
+	return false
 }
 
 // rest waits for a new state or the timer.
