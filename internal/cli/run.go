@@ -18,6 +18,7 @@ import (
 	"github.com/raftvip/raftvip/internal/daemon/inplace"
 	"github.com/raftvip/raftvip/internal/server/audit"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
+	"github.com/raftvip/raftvip/internal/sys/heap"
 	"github.com/raftvip/raftvip/internal/sys/sched"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 )
@@ -65,6 +66,7 @@ func runDaemon(g *globals, o runOptions) error {
 	if err := sched.Apply(urgent); err != nil {
 		log.Warn("cannot set scheduling priority or lock memory", "error", err)
 	}
+	heap.Limit()
 	reportAborts(logStream(), inJournal())
 	// Signals count from now on: a SIGTERM during start must not leave anything.
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
