@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"strconv"
-	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/lab/trial"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
@@ -149,25 +149,16 @@ func (b *bench) cost(ctx context.Context, p trial.Product, s trial.Setup, groups
 // memory is VmRSS and RssAnon in bytes.
 type memory struct{ all, own int64 }
 
-// usage sums processor time and resident memory of the processes. The scheduler's
-// own account is in nanoseconds (/proc/PID/task/TID/schedstat, proc_schedstat in
-// the kernel); that of proc_pid_stat(5) would be in hundredths of a second.
+// usage sums processor time and resident memory of the processes. A process's clock counts
+// nanoseconds, and includes the threads that have ended.
 func usage(pids []int) (cpu time.Duration, rss memory, err error) {
 	for _, pid := range pids {
-		tasks, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
-		if err != nil {
-			return 0, rss, err
+		const scheduled = 2 // CPUCLOCK_SCHED; see clock_getcpuclockid(3)
+		var used unix.Timespec
+		if err := unix.ClockGettime(int32(^pid<<3|scheduled), &used); err != nil {
+			return 0, rss, fmt.Errorf("read the processor time of process %d: %w", pid, err)
 		}
-		for _, t := range tasks {
-			b, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%s/schedstat", pid, t.Name()))
-			if err != nil {
-				continue // the thread has ended
-			}
-			if f := strings.Fields(string(b)); len(f) > 0 {
-				ns, _ := strconv.ParseInt(f[0], 10, 64)
-				cpu += time.Duration(ns)
-			}
-		}
+		cpu += time.Duration(used.Nano())
 		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 		if err != nil {
 			return 0, rss, err

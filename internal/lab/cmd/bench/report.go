@@ -36,6 +36,7 @@ type report struct {
 	Migration   migrationResults  `json:"migration,omitempty"`
 	Daemon      daemonRestarts    `json:"daemon,omitempty"`
 	Routine     routineResults    `json:"routine,omitempty"`
+	Site        siteCosts         `json:"site,omitempty"`
 
 	Gaps      []gap            `json:"gaps,omitempty"`
 	Elections []election       `json:"elections,omitempty"`

@@ -168,6 +168,9 @@ func (b *bench) steps() ([]step, error) {
 	if b.has("idle") {
 		add(b.idleSteps()...)
 	}
+	if b.has(siteSection) {
+		add(b.siteSteps()...)
+	}
 	if b.has("groups") {
 		add(b.groupSteps()...)
 	}
