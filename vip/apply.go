@@ -321,6 +321,7 @@ func (k *Keeper) refreshLifetimes(seq uint64) (stale bool) {
 			continue
 		}
 		n := len(jobs)
+		jobs = slices.Grow(jobs, len(h.entries))
 		for _, e := range h.entries {
 			if e.kernel.placed && e.listed && (h.valid || e.isRetained()) {
 				v, form := k.view(e, true)
@@ -362,7 +363,7 @@ func (k *Keeper) refreshLifetimes(seq uint64) (stale bool) {
 	}
 	put := jobs
 	defer func() { k.confirm(put) }()
-	changes := make([]Change, 0, len(jobs))
+	var changes []Change
 	for size := newBatchSize(addBatch); len(jobs) > 0; {
 		n := size.of(len(jobs))
 		if k.seq.Load() != seq {

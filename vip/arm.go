@@ -194,7 +194,7 @@ func (k *Keeper) disarm(now time.Duration) time.Duration {
 	if now < k.loop.armRetry {
 		return k.loop.armRetry
 	}
-	keep, next := map[netip.Addr]bool{}, never
+	keep, next := make(map[netip.Addr]bool, len(k.loop.armed)), never
 	k.mu.Lock()
 	for _, h := range k.holdings {
 		for _, e := range h.entries {

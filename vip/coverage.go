@@ -35,10 +35,9 @@ func (a Address) coverBy(k KernelAddress) cover {
 	return sameSubnet
 }
 
-// A coverage caches how the other addresses on a link affect one of ours.
+// A coverage caches how the other addresses on a link affect one of ours. entry.list discards it.
 type coverage struct {
 	version uint64 // mirrorLink.version of the link or its parent
-	want    Address
 	cover   cover
 	// after is the order of the foreign IPv4 address that ours must stand behind, or 0.
 	after uint64
@@ -51,10 +50,10 @@ func (k *Keeper) coverageOf(e *entry, l *mirrorLink) coverage {
 	if base != nil {
 		version = max(version, base.version) // a change of either link exceeds both current versions
 	}
-	if e.kernel.coverage.version == version && e.kernel.coverage.want == e.want {
+	if e.kernel.coverage.version == version {
 		return e.kernel.coverage
 	}
-	s := coverage{version: version, want: e.want}
+	s := coverage{version: version}
 	if base != nil {
 		for _, a := range base.others {
 			if e.want.coverBy(a) != uncovered {

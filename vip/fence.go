@@ -9,14 +9,14 @@ import (
 
 // Fence names the addresses that this node must not answer for while it does not own them, not even
 // through a NAT rule or a local route. It replaces the previous list and never blocks. It needs
-// KeeperConfig.Fence.
+// KeeperConfig.Fence. The caller must not modify addrs afterwards.
 func (h *Holding) Fence(addrs []Address) {
 	h.k.mu.Lock()
 	defer h.k.mu.Unlock()
 	if !slices.Equal(addrs, h.fenced) {
-		h.fenced = slices.Clone(addrs)
 		h.k.wake()
 	}
+	h.fenced = addrs
 }
 
 // fence gives the guard the fences of all Holdings, and returns when to try again, or never. Owned

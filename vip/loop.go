@@ -295,6 +295,9 @@ func (e *entry) list(a Address) {
 	if !e.want.samePlacing(a) {
 		e.retry.at, e.retry.backoff = 0, 0
 	}
+	if e.want != a {
+		e.kernel.coverage = coverage{}
+	}
 	e.listed, e.want = true, a
 }
 

@@ -127,6 +127,13 @@ func (h *Holding) Status() Status {
 	return s
 }
 
+// HasUp reports whether an address that matches is Up. Unlike Status, it copies nothing. matches must not block.
+func (h *Holding) HasUp(matches func(netip.Addr) bool) bool {
+	h.k.mu.Lock()
+	defer h.k.mu.Unlock()
+	return slices.ContainsFunc(h.entries, func(e *entry) bool { return matches(e.ip()) && e.status().Up() })
+}
+
 // status is called with mu held.
 func (e *entry) status() AddressStatus {
 	return AddressStatus{

@@ -264,7 +264,11 @@ func (s *State) AddressOf(ip netip.Addr) (Instance, Address, bool) {
 
 // VirtualAddresses returns the virtual addresses of all instances.
 func (s *State) VirtualAddresses() []netip.Addr {
-	var out []netip.Addr
+	total := 0
+	for _, in := range s.Instances {
+		total += len(in.Addresses)
+	}
+	out := slices.Grow([]netip.Addr(nil), total)
 	for _, in := range s.Instances {
 		for _, a := range in.Addresses {
 			out = append(out, a.Prefix.Addr())

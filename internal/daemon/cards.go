@@ -3,6 +3,7 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/raftvip/raftvip/cluster"
 	"github.com/raftvip/raftvip/internal/api"
@@ -26,7 +27,9 @@ func (d *Daemon) surveyCards(ctx context.Context) cards.Report {
 	}
 	n := survey.Node{ID: d.node.Self().NodeID, Cluster: d.node.LastKnownState(), File: d.file.Config(), Links: d.links(), Detour: d.node.Detour}
 	for _, t := range d.runners.All() {
-		for _, p := range d.resolver.Placements(t.ID) {
+		placements := d.resolver.Placements(t.ID)
+		n.Placed = slices.Grow(n.Placed, len(placements))
+		for _, p := range placements {
 			n.Placed = append(n.Placed, survey.Placed{Addr: p.Address.Prefix.Addr(), Link: p.Carrier()})
 		}
 	}

@@ -1,6 +1,7 @@
 package owner
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -69,6 +70,9 @@ type addressMonitor struct {
 	owned bool
 	kept  <-chan struct{}
 	until time.Duration
+	// seen is what the Keeper's status showed at the last reading. It is read again from rereadAt on.
+	seen     policy.Coverage
+	rereadAt time.Duration
 }
 
 // same reports whether a and b are the same slice. That implies equal content, because the slices
@@ -79,6 +83,10 @@ func same[T any](a, b []T) bool {
 
 // monitorInterval is how often the addresses are checked when no change is signalled.
 const monitorInterval = time.Second
+
+// restPerAddress is how long a status without any trouble counts, for each of its addresses. The Keeper signals
+// each change, so the reading is only a precaution, whose cost must not grow with the site.
+const restPerAddress = 20 * time.Millisecond
 
 // check evaluates the addresses from the Keeper's status and the state of the interfaces.
 func (t *addressMonitor) check(now time.Duration, owns bool, addrs []vip.Address, unannounced map[netip.Addr]string, links []vip.Link, keeper Keeper) {
@@ -96,40 +104,48 @@ func (t *addressMonitor) check(now time.Duration, owns bool, addrs []vip.Address
 		t.cause, t.hasCarrier, t.unplugged = causeOf(addrs, links), running > 0, unplugged
 	}
 	t.owned, t.kept = owns, changed
-	st := keeper.Status()
-	kept := st.Addresses
-	t.notRemoved = st.NotRemoved
-	var seen policy.Coverage
-	if owns {
-		seen = t.failed(now, unannounced, links, kept, keeper.Waits)
-	} else {
-		seen = predict(addrs, unannounced, links, kept)
-		t.unsettled, t.up = 0, 0
-		t.missed = nil
+	if !known || !sameStatus || t.hasTrouble() || now >= t.rereadAt {
+		t.read(now, keeper)
 	}
-	t.memory, t.now = t.memory.Update(now, owns, t.cause+strconv.FormatBool(t.unreached), seen)
-	t.foreign = foreignCopies(kept)
+	t.memory, t.now = t.memory.Update(now, owns, t.cause+strconv.FormatBool(t.unreached), t.seen)
 	t.until = now + monitorInterval
 	if t.unsettled > 0 {
 		t.until = min(t.until, t.unsettled)
 	}
 }
 
+func (t *addressMonitor) hasTrouble() bool {
+	return t.seen.Missing > 0 || len(t.missed) > 0 || t.notRemoved > 0 || len(t.foreign) > 0
+}
+
+// read evaluates the Keeper's status for the inputs that check has stored.
+func (t *addressMonitor) read(now time.Duration, keeper Keeper) {
+	st := keeper.Status()
+	t.notRemoved, t.foreign = st.NotRemoved, foreignCopies(st.Addresses)
+	t.rereadAt = now + time.Duration(len(st.Addresses))*restPerAddress
+	if t.owned {
+		t.seen = t.failed(now, t.unannounced, t.links, st.Addresses, keeper.Waits)
+		return
+	}
+	t.seen = predict(t.addrs, t.unannounced, t.links, st.Addresses)
+	t.unsettled, t.up, t.missed = 0, 0, nil
+}
+
 // causeOf returns a fingerprint that changes when a failed takeover is worth retrying: the wanted
 // addresses or the state of their interfaces have changed.
 func causeOf(addrs []vip.Address, links []vip.Link) string {
-	var b strings.Builder
+	b := sha256.New()
 	used := make(map[string]bool)
 	for _, a := range addrs {
-		fmt.Fprintf(&b, "%s@%s ", a.Prefix.Addr(), a.Link)
+		fmt.Fprintf(b, "%s@%s ", a.Prefix.Addr(), a.Link)
 		used[a.Carrier()] = true
 	}
 	for _, l := range links {
 		if used[l.Name] {
-			fmt.Fprintf(&b, "%d %s %v %v %v;", l.Index, l.Name, l.Up, l.Running, l.NoIPv6)
+			fmt.Fprintf(b, "%d %s %v %v %v;", l.Index, l.Name, l.Up, l.Running, l.NoIPv6)
 		}
 	}
-	return b.String()
+	return string(b.Sum(nil))
 }
 
 // carriers counts the interfaces of the addresses by their state. An untracked address counts too, because it may serve.

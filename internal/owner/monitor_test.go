@@ -246,3 +246,47 @@ func TestFailedTakeoverIsRetriedWhenItsCauseChanges(t *testing.T) {
 		t.Error("other links and addresses are another cause")
 	}
 }
+
+// countingKeeper counts the readings of its status.
+type countingKeeper struct {
+	noAddresses
+	kept    []vip.AddressStatus
+	changed chan struct{}
+	reads   int
+}
+
+func (k *countingKeeper) Changed() <-chan struct{} { return k.changed }
+func (k *countingKeeper) Status() vip.Status {
+	k.reads++
+	return vip.Status{Applied: true, Addresses: k.kept}
+}
+
+func TestMonitorOfALargeSiteRestsUntilASignal(t *testing.T) {
+	k := &countingKeeper{changed: make(chan struct{})}
+	var addrs []vip.Address
+	for ip := netip.MustParseAddr("10.0.0.1"); len(addrs) < 1000; ip = ip.Next() {
+		a := vip.Address{Prefix: netip.PrefixFrom(ip, 32), Link: "eth0"}
+		addrs, k.kept = append(addrs, a), append(k.kept, vip.AddressStatus{Address: a, Wanted: true, Present: true, State: vip.StatePresent})
+	}
+	var m addressMonitor
+	links, now := []vip.Link{{Name: "eth0", Up: true, Running: true}}, time.Duration(0)
+	checkFor := func(seconds int) (reads int) {
+		k.reads = 0
+		for range seconds {
+			now += time.Second
+			m.check(now, true, addrs, nil, links, k)
+		}
+		return k.reads
+	}
+	if reads := checkFor(60); reads != 3 {
+		t.Errorf("a minute at rest has %d readings, want 3", reads)
+	}
+	checkFor(1)
+	k.kept[7].Contested, k.kept[7].Why, k.changed = true, "removed again and again", make(chan struct{})
+	if checkFor(1); m.now.Missing != 1 {
+		t.Errorf("after a signal %d addresses are missing, want 1", m.now.Missing)
+	}
+	if reads := checkFor(10); reads != 10 {
+		t.Errorf("ten seconds with a fault have %d readings, want 10", reads)
+	}
+}

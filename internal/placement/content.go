@@ -140,7 +140,11 @@ func Resolve(instances []state.Instance, c *config.Config, links []vip.Link, sit
 		own[shared.Name] = l
 	}
 	byAPI := c.Delivered(instances, config.ByCloud, config.ByProvider)
-	var out []Placement
+	total := 0
+	for _, in := range instances {
+		total += len(in.Addresses)
+	}
+	out := slices.Grow([]Placement(nil), total)
 	for _, in := range instances {
 		for _, a := range in.Addresses {
 			l, known := own[in.Name]

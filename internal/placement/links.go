@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/sys/nldump"
@@ -36,6 +37,8 @@ type Links struct {
 	stale wait.Token
 	// reading keeps an older answer of the kernel from replacing a newer one.
 	reading wait.Mutex
+	// addresses counts those of the last poll, with the virtual ones.
+	addresses atomic.Int64
 
 	mu   sync.Mutex
 	list []vip.Link
@@ -64,7 +67,7 @@ func (l *Links) Run(ctx context.Context) {
 	for polled := time.Now(); ; {
 		select {
 		case <-ticks.C:
-			if time.Since(polled) >= nldump.PollPause(len(l.known())) {
+			if time.Since(polled) >= nldump.PollPause(len(l.known()))+nldump.AddressPause(int(l.addresses.Load())) {
 				polled = time.Now()
 				l.note(vip.Event{Kind: vip.Snapshot})
 			}
@@ -166,9 +169,12 @@ func (l *Links) Refresh() []vip.Link {
 		l.log.Error("cannot list the interfaces", "error", err)
 		return nil
 	}
+	addresses := 0
 	for i := range links {
+		addresses += len(links[i].Addresses)
 		links[i] = withoutOwn(links[i])
 	}
+	l.addresses.Store(int64(addresses))
 	if !reflect.DeepEqual(l.known(), links) {
 		l.store(links) // an unchanged list keeps its slice, so cached results stay valid
 	}
@@ -182,6 +188,7 @@ func withoutOwn(l vip.Link) vip.Link {
 	l.Addresses = slices.DeleteFunc(l.Addresses, func(a vip.KernelAddress) bool {
 		return a.Protocol == vip.AddrProtocol || a.Protocol == LoopbackProtocol
 	})
+	l.Addresses = slices.Clone(l.Addresses) // frees the room of the deleted ones
 	return l
 }
 

@@ -245,6 +245,7 @@ func (p *Resolver) Drop(group string) {
 
 func (p *resolvedGroup) fill(placements []Placement, usual vip.Schedule) {
 	p.faults = make(map[string][]string)
+	p.addrs, p.of = slices.Grow(p.addrs, len(placements)), slices.Grow(p.of, len(placements))
 	garps := make(map[string]state.GARP)
 	for _, in := range p.instances {
 		garps[in.Name] = in.GARP
@@ -286,7 +287,10 @@ func (p *resolvedGroup) fill(placements []Placement, usual vip.Schedule) {
 	for _, ip := range p.config.Delivered(p.instances, config.ByProvider) {
 		p.ungated[ip] = true
 	}
-	p.gated = slices.DeleteFunc(slices.Clone(p.addrs), func(a vip.Address) bool { return p.ungated[a.Addr()] })
+	p.gated = p.addrs
+	if len(p.ungated) > 0 {
+		p.gated = slices.DeleteFunc(slices.Clone(p.addrs), func(a vip.Address) bool { return p.ungated[a.Addr()] })
+	}
 	for _, why := range slices.Sorted(maps.Keys(unclear)) {
 		which := unclear[why][0].String()
 		if n := len(unclear[why]) - 1; n > 0 {

@@ -22,8 +22,12 @@ func Source(advertise string, virtual func(netip.Addr) bool) vip.Source {
 // IsVirtual reports whether an address is one of this node's file or, if s is not nil, of
 // the cluster's.
 func IsVirtual(ip netip.Addr, c *config.Config, s *state.State) bool {
-	if slices.Contains(FileAddresses(c), ip) {
-		return true
+	for _, in := range c.Instances {
+		for i := range in.Addresses {
+			if in.Addresses[i].Prefix.Addr() == ip {
+				return true
+			}
+		}
 	}
 	if s == nil {
 		return false

@@ -5,12 +5,13 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/pair/lan"
+	"github.com/raftvip/raftvip/internal/placement"
 	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/wait"
-	"github.com/raftvip/raftvip/vip"
 )
 
 // A pairOwner presents a runner to the tie-breakers of a pair.
@@ -77,11 +78,27 @@ func (o pairOwner) Role() lan.Role {
 	}
 }
 
+// knownTargets are the result of targetsOf, with its arguments.
+type knownTargets struct {
+	places    []placement.Placement
+	instances []state.Instance
+	targets   []lan.Target
+}
+
 // Targets implements lan.Owner.
 func (o pairOwner) Targets() []lan.Target {
-	places := o.t.advice.Resolver.Placements(o.t.ID)
+	places, instances := o.t.advice.Resolver.Placements(o.t.ID), o.t.State().Instances
+	known := o.t.targets.Load()
+	if known == nil || !placement.Same(known.places, places) || !placement.Same(known.instances, instances) {
+		known = &knownTargets{places, instances, targetsOf(places, instances)}
+		o.t.targets.Store(known)
+	}
+	return known.targets
+}
+
+func targetsOf(places []placement.Placement, instances []state.Instance) []lan.Target {
 	hybrid := make(map[string]bool)
-	for _, in := range o.t.State().Instances {
+	for _, in := range instances {
 		if in.VRRP != "" {
 			hybrid[in.Name] = true
 		}
@@ -101,9 +118,7 @@ func (o pairOwner) Answers(addr netip.Addr) bool {
 }
 
 func (o pairOwner) answers(matches func(netip.Addr) bool) bool {
-	return o.t.gate.Valid(boottime.Now()) && slices.ContainsFunc(o.t.Kept.Status().Addresses, func(a vip.AddressStatus) bool {
-		return a.Up() && matches(a.Prefix.Addr())
-	})
+	return o.t.gate.Valid(boottime.Now()) && o.t.Kept.HasUp(matches)
 }
 
 // Announce implements lan.Owner.

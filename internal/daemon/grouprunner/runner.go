@@ -38,6 +38,7 @@ type Runner struct {
 	members *members
 	advice  *advice
 	history chan state.Command // entries that wait to be written to the history
+	targets atomic.Pointer[knownTargets]
 	// continued is set from continueTenure until the next history entry.
 	continued atomic.Bool
 	stop      context.CancelFunc

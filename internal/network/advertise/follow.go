@@ -26,10 +26,8 @@ const (
 	pollInterval = 10 * time.Second
 	goneFor      = time.Second
 	// restPerAddress is the pause after a check, per virtual address. Each virtual address causes
-	// an event when it is added or renewed, and each check lists them all.
+	// an event when it is removed, and each check lists them all.
 	restPerAddress = 500 * time.Microsecond
-	// addressesPerLink is about how many addresses cost as much to list as one link.
-	addressesPerLink = 5
 )
 
 // A Node is a cluster's member on this host.
@@ -139,7 +137,7 @@ func (f *Follower) follow() (again time.Duration) {
 		f.logFailure(fmt.Errorf("list addresses: %w", err))
 		return 0
 	}
-	f.pollAt = time.Now().Add(nldump.PollPause(len(all) / addressesPerLink))
+	f.pollAt = time.Now().Add(nldump.AddressPause(len(all)))
 	has := allAddresses(all)
 	f.Node.LeftAddresses(func(ip netip.Addr) bool { return has[ip] })
 	id, present, c := f.Node.Self(), f.Node.Advertise(), f.File()

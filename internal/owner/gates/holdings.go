@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ type Holding interface {
 	WaitReleased(context.Context) error
 	Release(context.Context) error
 	Status() vip.Status
+	HasUp(matches func(netip.Addr) bool) bool
 	Changed() <-chan struct{}
 	Announce(reason string)
 	Counter(repeat int, delay time.Duration)
@@ -162,6 +164,14 @@ func (hs *Holdings) Status() vip.Status {
 	return st
 }
 
+// HasUp reports whether Status would show an address that matches as up.
+func (hs *Holdings) HasUp(matches func(netip.Addr) bool) bool {
+	if hs.hasUngated() { // only Status knows whether those count as up
+		return slices.ContainsFunc(hs.Status().Addresses, func(a vip.AddressStatus) bool { return a.Up() && matches(a.Prefix.Addr()) })
+	}
+	return slices.ContainsFunc(hs.all(), func(h Holding) bool { return h.HasUp(matches) })
+}
+
 // Changed is closed at the next change of any of them.
 func (hs *Holdings) Changed() <-chan struct{} { return hs.main.Changed() }
 
@@ -186,6 +196,7 @@ func (NoHolding) Set(vip.Wanted)                     {}
 func (NoHolding) WaitReleased(context.Context) error { return nil }
 func (NoHolding) Release(context.Context) error      { return nil }
 func (NoHolding) Status() vip.Status                 { return vip.Status{Applied: true} }
+func (NoHolding) HasUp(func(netip.Addr) bool) bool   { return false }
 func (NoHolding) Changed() <-chan struct{}           { return nil }
 func (NoHolding) Announce(string)                    {}
 func (NoHolding) Counter(int, time.Duration)         {}

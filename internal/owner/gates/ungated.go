@@ -39,6 +39,12 @@ func (hs *Holdings) setAside(all []vip.Address) (gated []vip.Address) {
 	return gated
 }
 
+func (hs *Holdings) hasUngated() bool {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	return len(hs.ungated.wanted) > 0
+}
+
 // withUngated adds the ungated addresses to a status. For hooks and the history they are up on the owner alone.
 func (hs *Holdings) withUngated(st vip.Status) vip.Status {
 	hs.mu.Lock()

@@ -117,7 +117,7 @@ func (w *Watcher) sideLinksAnswer(ctx context.Context, peer string) bool {
 func (w *Watcher) runningLinks() (names []string) {
 	var targets []Target
 	for _, owner := range w.owners() { // in any order, which saves asking for their roles
-		targets = append(targets, owner.Targets()...)
+		targets = append(targets, perLink(owner.Targets())...)
 	}
 	for _, l := range w.cfg.Links() {
 		if l.Running && slices.ContainsFunc(targets, func(t Target) bool { return t.Link == l.Name }) {

@@ -19,6 +19,7 @@ import (
 // An Owner is this node's ownership loop of one group.
 type Owner interface {
 	// Targets returns the group's addresses on this node, including those that it cannot serve now.
+	// The caller must not modify the result.
 	Targets() []Target
 	Role() Role
 	// Answers reports whether this node's kernel answers for an address now.

@@ -38,6 +38,9 @@ func Retry[T any](dump func() (T, error)) (T, error) {
 // the same on a host with thousands of them.
 func PollPause(links int) time.Duration { return time.Duration(links) * 250 * time.Millisecond }
 
+// AddressPause is PollPause for addresses. About five cost as much to list as one link.
+func AddressPause(addresses int) time.Duration { return PollPause(addresses / 5) }
+
 // onePart is how many addresses always fit into the first part of a dump, which has about a page.
 const onePart = 24
 
