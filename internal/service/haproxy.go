@@ -22,7 +22,7 @@ const answerWithin = 2 * time.Second
 // The bits of srv_admin_state in "show servers state".
 const forcedMaintenance, configuredMaintenance, forcedDrain = 0x01, 0x04, 0x08
 
-// stateSurvives returns an error unless a reload would leave the servers, the clients' choice of them, the maps and the ACLs as they are.
+// stateSurvives returns an error unless a reload would leave the servers, the clients' choice of them, the maps, the ACLs and the certificates as they are.
 func stateSurvives(ctx context.Context, line []string, conf directives) error {
 	isLocal := func(table []string) bool { return !slices.Contains(table, "peers") }
 	if len(conf.named("stick")) > 0 && slices.ContainsFunc(conf.named("stick-table"), isLocal) {
@@ -46,7 +46,10 @@ func stateSurvives(ctx context.Context, line []string, conf directives) error {
 	if err := unchangedIn(table, conf); err != nil {
 		return err
 	}
-	return patternsUnchanged(ask)
+	if err := patternsUnchanged(ask); err != nil {
+		return err
+	}
+	return certificatesUnchanged(ask, conf)
 }
 
 // runtimeAPI returns the master's socket, or else the first stats socket, and the prefix of a command for the worker.

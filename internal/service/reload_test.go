@@ -142,6 +142,36 @@ func TestPatternsThatWereChangedAtRunTime(t *testing.T) {
 	}
 }
 
+func TestCertificatesThatWereChangedAtRunTime(t *testing.T) {
+	const written, other = "SHA1 FingerPrint: A9993E364706816ABA3E25717850C26C9CD0D89D\n", "SHA1 FingerPrint: 00\n" // the first is that of "abc"
+	dir := t.TempDir()
+	for _, file := range []string{"/a.pem", "/a;b.pem"} {
+		testutil.WriteFile(t, dir+file, "-----BEGIN CERTIFICATE-----\nYWJj\n-----END CERTIFICATE-----\n", 0o600)
+	}
+	for _, c := range []struct {
+		name, details, conf string
+		unchanged           bool
+	}{
+		{dir + "/a.pem", written, "", true},
+		{dir + "/a.pem", other, "", false},
+		{dir + "/a.pem", "Permission denied\n", "", false},
+		{dir + "/a;b.pem", written, "", false},
+		{dir + "/new.pem", written, "", false},
+		{dir + "/new.pem", "Status: Empty\n", "", true},
+		{"@web/site", written, "crt-base " + dir + "\nload crt \"a.pem\" alias site", true},
+		{"@web/site", other, "load crt " + dir + "/a.pem alias site", false},
+	} {
+		answers := map[string]string{
+			"show ssl cert":           "# transaction\n*" + c.name + "\n# filename\n" + c.name + "\n\n",
+			"show ssl cert " + c.name: "Filename: " + c.name + "\n" + c.details,
+		}
+		if err := certificatesUnchanged(func(command string) (string, error) { return answers[command], nil }, parsed(c.conf)); (err == nil) != c.unchanged {
+			t.Errorf("%s with %q: %v", c.name, c.details, err)
+		}
+	}
+	testutil.Must(t, certificatesUnchanged(func(string) (string, error) { return "Unknown command\n", nil }, nil))
+}
+
 func TestProxyThatGoesOnIsSparedForAnotherGroup(t *testing.T) {
 	for job, reloads := range map[string]bool{"": false, "restart": true} {
 		if _, err := proxies["nginx"].examine(t.Context(), os.Getpid(), time.Now(), job, true); (err == nil) != reloads {

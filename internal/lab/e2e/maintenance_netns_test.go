@@ -173,15 +173,19 @@ func TestMaintenanceKeepsMapsAndSessions(t *testing.T) {
 	const lists = `cd /etc/haproxy && printf '# live\nsite \t blue\n\n' >live.map && echo 192.0.2.98 >deny.acl &&
 		printf ' http-request deny if { src -f /etc/haproxy/deny.acl }\n http-request set-header Live %%[str(site),map(/etc/haproxy/live.map)]\n' >>haproxy.cfg`
 	const sessions = `printf ' stick-table type ip size 1k\n stick on src\n' >>/etc/haproxy/haproxy.cfg`
+	const newCertificate = `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=renewed -keyout - 2>/dev/null >/root/new.pem`
+	const setCertificate = `set ssl cert /etc/haproxy/site.pem <<\n" + open("/root/new.pem", "rb").read() + b"`
+	renew := tellHAProxy(setCertificate) + " && " + tellHAProxy("commit ssl cert /etc/haproxy/site.pem")
 	for _, c := range []struct{ edit, change, show, kept string }{
-		{edit: lists},
-		{"true", "set map /etc/haproxy/live.map site green", "show map /etc/haproxy/live.map", "green"},
-		{"true", "add acl /etc/haproxy/deny.acl 192.0.2.99", "show acl /etc/haproxy/deny.acl", "192.0.2.99"},
-		{sessions, "set table web key 192.0.2.99 data.server_id 2", "show table web", "192.0.2.99"},
+		{edit: lists, change: "true"},
+		{newCertificate, renew, "show ssl cert /etc/haproxy/site.pem", "renewed"},
+		{"true", tellHAProxy("set map /etc/haproxy/live.map site green"), "show map /etc/haproxy/live.map", "green"},
+		{"true", tellHAProxy("add acl /etc/haproxy/deny.acl 192.0.2.99"), "show acl /etc/haproxy/deny.acl", "192.0.2.99"},
+		{sessions, tellHAProxy("set table web key 192.0.2.99 data.server_id 2"), "show table web", "192.0.2.99"},
 	} {
 		b.run(m, c.edit+" && sleep 0.1 && "+reloadHAProxy)
 		b.settle()
-		b.run(m, "raftvip transfer --drain-connections 0 "+m.Name+" && "+tellHAProxy(c.change))
+		b.run(m, "raftvip transfer --drain-connections 0 "+m.Name+" && "+c.change)
 		var said string
 		get[Traffic](t)(TrafficDuring(b.lab.Client(0), documentedVIP, func() error {
 			said = b.run(m, "raftvip drain --wait --drain-connections 2s 2>&1 && raftvip undrain")
