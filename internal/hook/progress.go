@@ -24,8 +24,9 @@ type progress struct {
 	// tried means that each command has run once, and complete that none will be retried.
 	tried, complete bool
 	failures        map[string]script.Result // by keyword
-	// repeatsFailure is a request of RepeatFailedBackup, and repeatedFailure means that one was granted.
-	repeatsFailure, repeatedFailure bool
+	// repeats is a request of RepeatBackup, and repeated means that one was granted.
+	repeats  repetition
+	repeated bool
 }
 
 // next returns the progress of a new state. A failure stands while its repetition waits.

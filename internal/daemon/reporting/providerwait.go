@@ -9,6 +9,7 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/node/settings"
 	"github.com/raftvip/raftvip/internal/wait"
 )
 
@@ -37,8 +38,11 @@ func (o *Observers) awaitProvider(ctx context.Context, t takeover, instances []s
 
 // ServiceReturned demotes a database that was down when notify_backup ran. It returns as a primary, and confirms
 // writes while a provider still delivers to this machine. It does not block.
-func (o *Observers) ServiceReturned() {
+func (o *Observers) ServiceReturned(name string, down time.Time) {
+	if settings.IsProxy(name) {
+		down = time.Time{}
+	}
 	if slices.ContainsFunc(o.Announcers.Status(), func(a api.Announcer) bool { return a.ByProvider }) {
-		o.Hooks.RepeatFailedBackup()
+		o.Hooks.RepeatBackup(down)
 	}
 }

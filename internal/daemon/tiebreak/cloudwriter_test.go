@@ -129,7 +129,7 @@ func (d *demotion) Run(_ context.Context, c script.Command) script.Result {
 }
 
 func TestCloudPairDemotesADatabaseWhenItReturns(t *testing.T) {
-	for _, c := range []struct{ whileDown, whileUp, runs int32 }{{1, 0, 2}, {75, 0, -1}, {0, 0, 1}, {1, 1, 2}} {
+	for _, c := range []struct{ whileDown, whileUp, runs int32 }{{1, 0, 2}, {75, 0, -1}, {0, 0, 2}, {1, 1, 2}} {
 		t.Run(fmt.Sprintf("status %d and then %d", c.whileDown, c.whileUp), func(t *testing.T) {
 			hook := new(demotion)
 			withHooksOfBoth(t, daemontest.File(100, promotes, demotes), hook, func(p cloudPair, _ *promotion) {
@@ -179,4 +179,27 @@ func TestCloudPairRepeatsNoDemotionThatHasSucceeded(t *testing.T) {
 			p.t.Errorf("the backup hook ran %d times, want once", runs)
 		}
 	})
+}
+
+func TestCloudPairRepeatsNoDemotionOfAProxyOrInAPlannedMove(t *testing.T) {
+	for service, leave := range map[string]func(cloudPair){
+		"haproxy": func(p cloudPair) { p.a.Units.Set("haproxy", false); time.Sleep(5 * time.Second) },
+		"redis":   func(p cloudPair) { p.beginTransfer(p.a); time.Sleep(time.Second) },
+	} {
+		t.Run(service, func(t *testing.T) {
+			hook := new(demotion)
+			withHooksOfBoth(t, daemontest.File(100, promotes, demotes), hook, func(p cloudPair, _ *promotion) {
+				p.track(service)
+				hook.runs.Store(0)
+				leave(p)
+				for _, runs := range []bool{false, true} { // as if the hook had restarted it
+					p.a.Units.Set(service, runs)
+					time.Sleep(time.Second)
+				}
+				if runs := hook.runs.Load(); runs != 1 {
+					p.t.Errorf("the backup hook ran %d times, want once", runs)
+				}
+			})
+		})
+	}
 }

@@ -101,6 +101,15 @@ func TestCloudCaseRedisWithDefaultFencing(t *testing.T) {
 	d.lostWrites(client, crash)
 	// The returning Redis is a primary until notify_backup has run, so its writes of that moment are excused too.
 	must(t, client.findLostKeys())
+
+	for _, m := range d.pair { // many scripts hide a failure
+		d.run(m, "sed -i 's/exit 75/true/' /usr/local/bin/redis-admin")
+	}
+	for _, work := range []string{crash, "systemctl restart redis-server"} {
+		time.Sleep(service.NewFor)
+		d.lostWrites(client, work)
+		must(t, client.findLostKeys())
+	}
 }
 
 // serveRegister runs a store on the first client, and adds it to the machines' files as exec:lab.
