@@ -10,6 +10,8 @@ import (
 
 	sd "github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/display"
 )
 
 // A Manager receives the daemon's state.
@@ -35,13 +37,13 @@ type Socket struct{}
 func (Socket) Ready() {
 	shown.Lock()
 	defer shown.Unlock()
-	notify(sd.SdNotifyReady + "\nSTATUS=" + shown.text)
+	notify(sd.SdNotifyReady + "\n" + statusField(shown.text))
 	forgetFailures()
 }
 
 func (Socket) Reloading()          { notify(sd.SdNotifyReloading) }
 func (Socket) Alive()              { notify(sd.SdNotifyWatchdog) }
-func (Socket) Waiting(text string) { notify(sd.SdNotifyReady + "\nSTATUS=" + text) }
+func (Socket) Waiting(text string) { notify(sd.SdNotifyReady + "\n" + statusField(text)) }
 func (Socket) Listens() bool       { return listens() }
 
 // Stopping also turns the watchdog off, because no ownership loop is left to feed it. systemd does that itself when a
@@ -52,7 +54,14 @@ func (Socket) Status(text string) {
 	shown.Lock()
 	defer shown.Unlock()
 	shown.text = text
-	notify("STATUS=" + text)
+	notify(statusField(text))
+}
+
+// maxStatus is the longest status, in characters. systemd ignores a whole message of over 4096 bytes, with its READY=1.
+const maxStatus = 500
+
+func statusField(text string) string {
+	return "STATUS=" + display.Truncate(display.Blank(text, ""), maxStatus)
 }
 
 // shown is the last text of Status. Ready replaces the text of Waiting with it, and must not lose it

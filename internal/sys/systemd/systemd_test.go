@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -42,6 +43,33 @@ func TestLoopsDoNotWaitForTheServiceManager(t *testing.T) {
 	testutil.Eventually(t, "a feed", func() bool { w.Beat("default"); return len(fed) > 0 })
 	if !<-fed {
 		t.Error("the socket failed")
+	}
+}
+
+// The status of a large site lists every instance. systemd would ignore it, and never learn of the start.
+func TestLongStatusFitsIntoAMessage(t *testing.T) {
+	const most = 4096
+	path := filepath.Join(t.TempDir(), "s")
+	manager, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
+	testutil.Must(t, err)
+	defer manager.Close()
+	t.Setenv("NOTIFY_SOCKET", path)
+	t.Setenv("RUNTIME_DIRECTORY", t.TempDir())
+	long := "owner " + strings.Repeat("𝄞", most)
+	for _, c := range []struct {
+		name, want string
+		call       func()
+	}{
+		{"Status", "STATUS=owner ", func() { Socket{}.Status(long) }},
+		{"Ready", "READY=1\nSTATUS=owner ", Socket{}.Ready},
+		{"Waiting", "READY=1\nSTATUS=owner ", func() { Socket{}.Waiting(long) }},
+	} {
+		c.call()
+		buf := make([]byte, 2*most)
+		n, err := manager.Read(buf)
+		if err != nil || n > most || !strings.HasPrefix(string(buf[:n]), c.want) {
+			t.Errorf("%s sent %d bytes, %.30q..., %v; want at most %d that begin with %q", c.name, n, buf[:n], err, most, c.want)
+		}
 	}
 }
 
