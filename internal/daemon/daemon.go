@@ -64,6 +64,7 @@ type Daemon struct {
 	server     *server.Server
 	socket     http.Handler
 	watch      *systemd.Watchdog
+	virtuals   placement.Virtuals
 	beside     beside
 	succession succession
 	note       *inplace.Note // of the process that this one continues, or nil
@@ -227,9 +228,9 @@ func (d *Daemon) memberAt(addr netip.Addr) string {
 // isVirtual reports whether an address is one of the cluster's or of this node's file.
 func (d *Daemon) isVirtual(ip netip.Addr) bool {
 	if d.node == nil {
-		return placement.IsVirtual(ip, d.file.Config(), nil)
+		return d.virtuals.Has(ip, d.file.Config(), nil)
 	}
-	return placement.IsVirtual(ip, d.file.Config(), d.node.Group(state.DefaultGroup).StateToOwn())
+	return d.virtuals.Has(ip, d.file.Config(), d.node.Group(state.DefaultGroup).StateToOwn())
 }
 
 // close closes what New opened. The fields stay set: a request whose connection was cut may still

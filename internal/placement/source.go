@@ -3,6 +3,7 @@ package placement
 import (
 	"net/netip"
 	"slices"
+	"sync/atomic"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/config"
@@ -19,18 +20,28 @@ func Source(advertise string, virtual func(netip.Addr) bool) vip.Source {
 	return s
 }
 
-// IsVirtual reports whether an address is one of this node's file or, if s is not nil, of
-// the cluster's.
-func IsVirtual(ip netip.Addr, c *config.Config, s *state.State) bool {
-	for _, in := range c.Instances {
-		for i := range in.Addresses {
-			if in.Addresses[i].Prefix.Addr() == ip {
-				return true
-			}
+// Virtuals tells virtual addresses from others. It keeps an index of the last file and state, because callers ask
+// about every address of the machine. The zero value is ready for use.
+type Virtuals struct{ last atomic.Pointer[virtualIndex] }
+
+type virtualIndex struct {
+	file   *config.Config
+	state  *state.State
+	sorted []netip.Addr
+}
+
+// Has reports whether an address is one of this node's file or, if s is not nil, of the cluster's.
+func (v *Virtuals) Has(ip netip.Addr, c *config.Config, s *state.State) bool {
+	x := v.last.Load()
+	if x == nil || x.file != c || x.state != s {
+		all := FileAddresses(c)
+		if s != nil {
+			all = append(all, s.VirtualAddresses()...)
 		}
+		slices.SortFunc(all, netip.Addr.Compare)
+		x = &virtualIndex{c, s, slices.Clone(slices.Compact(all))}
+		v.last.Store(x)
 	}
-	if s == nil {
-		return false
-	}
-	return slices.ContainsFunc(s.Instances, func(in state.Instance) bool { return hasAddress(in, ip) })
+	_, found := slices.BinarySearchFunc(x.sorted, ip, netip.Addr.Compare)
+	return found
 }

@@ -29,8 +29,11 @@ func (p binding) same(q binding) bool {
 		p.base.Attrs().Name == q.base.Attrs().Name && p.source == q.source
 }
 
+// A lister is addresses or sharedAddresses.
+type lister func(ipv6 bool) ([]address, error)
+
 // locate asks the kernel where a router with these options is now.
-func (o Options) locate() (binding, error) {
+func (o Options) locate(list lister) (binding, error) {
 	var p binding
 	var index int
 	if o.Interface != "" {
@@ -40,7 +43,7 @@ func (o Options) locate() (binding, error) {
 		}
 		p.base, index = link, link.Attrs().Index
 	}
-	all, err := addresses(o.IPv6)
+	all, err := list(o.IPv6)
 	if err != nil {
 		return p, fmt.Errorf("list addresses: %w", err)
 	}
@@ -87,7 +90,7 @@ func within(vrf string, links []netlink.Link, all []address) ([]address, error) 
 	for _, l := range links {
 		inside[l.Attrs().Index] = l.Attrs().MasterIndex == links[at].Attrs().Index
 	}
-	return slices.DeleteFunc(all, func(a address) bool { return !inside[a.index] }), nil
+	return slices.DeleteFunc(slices.Clone(all), func(a address) bool { return !inside[a.index] }), nil
 }
 
 func linkError(what string, err error) error {

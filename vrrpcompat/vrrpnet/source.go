@@ -51,10 +51,10 @@ func (o Options) source(all []address, index int) (address, error) {
 	}
 	best, rank := address{}, 0
 	for _, a := range all {
-		if a.index != index || a.addr.Is6() != o.IPv6 || a.unusable || virtual[a.addr] || others(a.addr) || a.addr.IsLoopback() {
+		if a.index != index || a.addr.Is6() != o.IPv6 || a.unusable || a.addr.IsLoopback() {
 			continue
 		}
-		if r := o.rank(a); r > rank {
+		if r := o.rank(a); r > rank && !virtual[a.addr] && !others(a.addr) {
 			best, rank = a, r
 		}
 	}

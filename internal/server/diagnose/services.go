@@ -38,6 +38,7 @@ func (sc *SelfCheck) drainProblems(ctx context.Context) (out []doctor.Problem) {
 func (sc *SelfCheck) proxySubjects(ownsAll bool) (all []doctor.ProxySubject) {
 	file, known := sc.View.File(), sc.Node.LastKnownState()
 	connects := !settings.Node{Cluster: known.Settings, File: file}.NoKnock().Is
+	var virtuals placement.Virtuals
 	for _, name := range sc.View.TrackedServices() {
 		dirs, isProxy := sc.Services.ProxyDirs(name)
 		if !isProxy {
@@ -45,7 +46,7 @@ func (sc *SelfCheck) proxySubjects(ownsAll bool) (all []doctor.ProxySubject) {
 		}
 		s := doctor.ProxySubject{Service: name, Dirs: dirs}
 		for _, p := range sc.Services.Listening() {
-			isHere := ownsAll || !placement.IsVirtual(p.Addr, file, known)
+			isHere := ownsAll || !virtuals.Has(p.Addr, file, known)
 			if p.Service == name && connects && isHere {
 				s.Ports = append(s.Ports, netip.AddrPortFrom(p.Addr, p.Number)) // Linux takes a wildcard for the loopback
 			}
@@ -69,8 +70,9 @@ func (sc *SelfCheck) serviceCaveats(ctx context.Context) (out []doctor.Problem) 
 			out = append(out, doctor.Problem{Seen: "service " + name + " will not start at the next boot", Do: "on that node, run: systemctl enable " + name})
 		}
 	}
+	var virtuals placement.Virtuals
 	for _, s := range file.Scripts {
-		ip, named := s.NamedAddress(func(ip netip.Addr) bool { return placement.IsVirtual(ip, file, sc.Node.LastKnownState()) })
+		ip, named := s.NamedAddress(func(ip netip.Addr) bool { return virtuals.Has(ip, file, sc.Node.LastKnownState()) })
 		if named && file.Tracks(s) {
 			seen := fmt.Sprintf("vrrp_script %s names the virtual address %s; %s", s.Name, ip, config.SelfCheckRisk)
 			out = append(out, doctor.Problem{Seen: seen, Do: config.SelfCheckFix})
