@@ -51,11 +51,16 @@ func (m *Migration) whyUndoMoves(st api.Status) string {
 func (m *Migration) bareLinks() (bare []string) {
 	virtual := placement.FileAddresses(m.file)
 	isOwn := func(a netip.Addr) bool { return a.Is4() && !slices.Contains(virtual, a) }
+	asked := make(map[string]bool)
 	for _, in := range m.file.Instances {
 		for _, a := range in.Addresses {
 			link := cmp.Or(a.Dev, in.Interface)
+			if !a.Prefix.Addr().Is4() || asked[link] {
+				continue
+			}
+			asked[link] = true
 			present, err := m.Host.AddressesOf(link) // a missing interface has no routes
-			if err == nil && a.Prefix.Addr().Is4() && !slices.ContainsFunc(present, isOwn) && !slices.Contains(bare, link) {
+			if err == nil && !slices.ContainsFunc(present, isOwn) {
 				bare = append(bare, link)
 			}
 		}
