@@ -348,17 +348,18 @@ func TestRestartRepeatsOnlyAFailedHook(t *testing.T) {
 
 // The standby has owned in a split, and its slow hook takes the clients away between the owner's two processes.
 func TestRoutedOwnerRepeatsItsHookIfThePeerAsksDuringTheRestart(t *testing.T) {
-	const takes = 20 * time.Second
 	run(t, hosted, func(s site) {
-		s.Hosting.SetHabit(dt.HookHabit{Takes: takes})
+		arrives := make(chan struct{})
+		s.Hosting.SetHabit(dt.HookHabit{Awaits: arrives})
 		heal := s.owner.CutFrom(s.standby)
-		time.Sleep(takes / 2)
+		time.Sleep(10 * time.Second)
 		s.Hosting.SetHabit(dt.HookHabit{})
 		heal()
-		time.Sleep(takes/2 - 3*time.Second) // that hook has begun 3 s after the cut, and the owner needs 3 s to leave
+		time.Sleep(7 * time.Second)
 		s.ForgetOverlaps()
 		s.leave(s.owner)
 		s.Hosting.Assign("WEB", s.owner)
+		close(arrives)
 		s.Await(inplace.LeastLease, func() error {
 			if s.Hosting.Holder("WEB") != s.standby {
 				return errors.New("the standby's hook has not ended")

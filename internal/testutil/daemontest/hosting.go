@@ -44,6 +44,8 @@ type Request struct {
 type HookHabit struct {
 	// Takes is the time until its request arrives.
 	Takes time.Duration
+	// Awaits, if not nil, holds the request back until it is closed.
+	Awaits <-chan struct{}
 	// Retries is how often it tries again, 2 s apart, while its machine is away.
 	Retries int
 	// Endless means that it keeps running afterwards.
@@ -215,6 +217,13 @@ func (p hostedHooks) Run(ctx context.Context, c script.Command) script.Result {
 	}
 	if habit.Queues || habit.Lost {
 		return succeeded
+	}
+	if habit.Awaits != nil {
+		select {
+		case <-habit.Awaits:
+		case <-ctx.Done():
+			return killed
+		}
 	}
 	for try, pause := 0, habit.Takes; try <= habit.Retries; try, pause = try+1, 2*time.Second {
 		if wait.Sleep(ctx, pause) != nil || p.isDead() {
