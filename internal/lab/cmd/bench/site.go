@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -63,37 +64,45 @@ func largeFile(priority int, peer string) string {
 	return b.String()
 }
 
-// siteSteps measure one site under keepalived, and again after migrate.
+// siteSteps measure one site under keepalived, after migrate, and after a restart. Until that, each instance keeps the gate that VRRP has needed.
 func (b *bench) siteSteps() []step {
 	rest := siteWindows * b.idleFor
 	run := func(ctx context.Context) error {
 		return withServedMachines(ctx, b.binary, largeKeepalived{hostedFile}, func(lab *netlab.Lab, machines []*netlab.Machine) error {
-			measure := func(units ...string) error {
+			measure := func(product string, units ...string) error {
 				if _, err := lab.WaitOwner(ctx, serviceVIP, machines[0].Host); err != nil {
 					return err
 				}
-				costs, err := costsAtRest(ctx, machines, rest, units)
+				costs, err := costsAtRest(ctx, machines, rest, product, units)
 				b.rep.Site = append(b.rep.Site, costs...)
 				return err
 			}
-			if err := measure("keepalived"); err != nil {
+			if err := measure("keepalived", "keepalived"); err != nil {
 				return err
 			}
 			if err := migrateBoth(ctx, machines[0], machines[1]); err != nil {
 				return err
 			}
-			return measure("raftvip", "raftvip-scripts")
+			if err := measure("raftvip after `migrate`", "raftvip", "raftvip-scripts"); err != nil {
+				return err
+			}
+			for _, m := range slices.Backward(machines) {
+				if _, err := m.Must(ctx, "systemctl restart raftvip && raftvip status --wait 1m"); err != nil {
+					return err
+				}
+			}
+			return measure("raftvip after a restart", "raftvip", "raftvip-scripts")
 		})
 	}
-	return []step{{section: siteSection, name: "a large site at rest", takes: 3*rest + 30*time.Second, run: run}}
+	return []step{{section: siteSection, name: "a large site at rest", takes: 5*rest + time.Minute, run: run}}
 }
 
 // costsAtRest measures the units of the owner and of the standby. It first lets them settle for half of the rest.
-func costsAtRest(ctx context.Context, machines []*netlab.Machine, rest time.Duration, units []string) (siteCosts, error) {
+func costsAtRest(ctx context.Context, machines []*netlab.Machine, rest time.Duration, product string, units []string) (siteCosts, error) {
 	if err := pause(ctx, rest/2); err != nil {
 		return nil, err
 	}
-	costs := siteCosts{{Product: units[0], Role: "owner"}, {Product: units[0], Role: "standby"}}
+	costs := siteCosts{{Product: product, Role: "owner"}, {Product: product, Role: "standby"}}
 	first, began := make([]time.Duration, len(costs)), boottime.Now()
 	for sample := 0; sample <= siteWindows; sample++ {
 		if err := pause(ctx, began+time.Duration(sample)*rest/siteWindows-boottime.Now()); err != nil {
