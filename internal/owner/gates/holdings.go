@@ -3,6 +3,7 @@ package gates
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -36,6 +37,9 @@ type Holdings struct {
 	mu      sync.Mutex
 	of      map[netip.Addr]*Slot // each address's slot; nil for the group's main set
 	ungated ungated
+	// lists has the addresses of divided by their slots, or is nil.
+	lists   map[*Slot][]vip.Address
+	divided []vip.Address
 }
 
 // NewHoldings returns the Holdings of a group. main holds the addresses that depend on Raft alone,
@@ -49,7 +53,23 @@ func NewHoldings(gates *Gates, main Holding, refresh func()) *Holdings {
 func (hs *Holdings) Assign(of map[netip.Addr]*Slot) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	hs.of = of
+	if !maps.Equal(hs.of, of) {
+		hs.of, hs.lists = of, nil
+	}
+}
+
+// divide returns the addresses of each slot. The owner asks in each iteration, so the result is kept, and must not be changed.
+func (hs *Holdings) divide(addrs []vip.Address) map[*Slot][]vip.Address {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	if hs.lists == nil || !slices.Equal(hs.divided, addrs) {
+		hs.lists, hs.divided = make(map[*Slot][]vip.Address), slices.Clone(addrs)
+		for _, a := range addrs {
+			s := hs.of[a.Prefix.Addr()]
+			hs.lists[s] = append(hs.lists[s], a)
+		}
+	}
+	return hs.lists
 }
 
 func (hs *Holdings) owners() map[netip.Addr]*Slot {
@@ -76,18 +96,13 @@ func (hs *Holdings) Set(w vip.Wanted) {
 		hs.main.Set(w)
 		return
 	}
-	of := hs.owners()
-	lists := make(map[*Slot][]vip.Address)
-	for _, a := range w.Addresses {
-		s := of[a.Prefix.Addr()]
-		lists[s] = append(lists[s], a)
-	}
+	lists := hs.divide(w.Addresses)
 	part := func(s *Slot, own bool) vip.Wanted {
 		part := w
 		part.Own, part.Addresses = own, lists[s]
 		return part
 	}
-	wants := []vip.Wanted{part(nil, w.Own)}
+	wants := append(make([]vip.Wanted, 0, 1+len(slots)), part(nil, w.Own))
 	fresh := false
 	_, leased := hs.Gates.Term()
 	for _, s := range slots {
@@ -114,7 +129,7 @@ func (hs *Holdings) Set(w vip.Wanted) {
 
 // SetAll updates all sets atomically, so that an address that moves between sets stays up.
 func SetAll(all []Holding, wants []vip.Wanted) {
-	var wanted []vip.Want
+	wanted := make([]vip.Want, 0, len(all))
 	for i, h := range all {
 		if h, ok := h.(*vip.Holding); ok {
 			wanted = append(wanted, vip.Want{Holding: h, Wanted: wants[i]})
