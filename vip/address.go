@@ -7,13 +7,13 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/sys/addrmark"
 	"github.com/raftvip/raftvip/internal/vipaddr"
 )
 
 // AddrProtocol is the address protocol number (IFA_PROTO, Linux 5.18) of every address that raftvip
-// adds. It proves that an address is raftvip's. The kernel itself uses 1 to 3; 118 is the letter v.
-// The value must never change, because addresses left by older versions carry it.
-const AddrProtocol = 118
+// adds. It proves that an address is raftvip's, and never changes.
+const AddrProtocol = addrmark.Protocol
 
 // An Address is a wanted virtual address, resolved to an interface.
 type Address struct {

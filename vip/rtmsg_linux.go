@@ -10,14 +10,13 @@ import (
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/sys/addrmark"
 )
 
 // This file builds and parses the address messages of rtnetlink(7) on top of package nl.
 // vishvananda/netlink v1.3.1 lacks IFA_PROTO, and cannot express "valid forever, preferred 0" on a
 // 32-bit machine.
-
-// ifaProto is IFA_PROTO of linux/if_addr.h.
-const ifaProto = 11
 
 // From linux/ipv6.h and linux/netconf.h.
 const (
@@ -92,7 +91,7 @@ func appendProperties(b []byte, a KernelAddress) []byte {
 		b = binary.NativeEndian.AppendUint32(appendAttr(b, unix.IFA_FLAGS, 4), flags)
 	}
 	if a.Protocol != 0 {
-		b = append(appendAttr(b, ifaProto, 1), a.Protocol, 0, 0, 0)
+		b = append(appendAttr(b, addrmark.Attribute, 1), a.Protocol, 0, 0, 0)
 	}
 	if a.Broadcast.Is4() {
 		b = appendIP(b, unix.IFA_BROADCAST, a.Broadcast)
@@ -156,7 +155,7 @@ func parseAddrMessage(b []byte) (link int, a KernelAddress, err error) {
 			local, _ = netip.AddrFromSlice(at.Value)
 		case unix.IFA_ADDRESS:
 			address, _ = netip.AddrFromSlice(at.Value)
-		case ifaProto:
+		case addrmark.Attribute:
 			if len(at.Value) > 0 {
 				a.Protocol = at.Value[0]
 			}

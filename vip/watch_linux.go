@@ -30,12 +30,6 @@ func (h *Netlink) Watch(ctx context.Context, sink func(Event)) error {
 	return nil
 }
 
-// AddsOwn reports whether a message of route netlink says that raftvip has added or renewed a virtual address.
-func AddsOwn(m syscall.NetlinkMessage) bool {
-	e, ok := parseEvent(m.Header.Type, m.Data)
-	return ok && e.Kind == AddressAdded && e.Address.Protocol == AddrProtocol
-}
-
 // parseEvent returns false for a message that is no change of a link or address,
 // or cannot be read.
 func parseEvent(msgType uint16, data []byte) (Event, bool) {

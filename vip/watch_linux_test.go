@@ -4,9 +4,11 @@ import (
 	"net/netip"
 	"syscall"
 	"testing"
+
+	"github.com/raftvip/raftvip/internal/sys/addrmark"
 )
 
-func TestAddsOwn(t *testing.T) {
+func TestOnlyOwnAdditionsHaveTheMark(t *testing.T) {
 	for name, tt := range map[string]struct {
 		kind     ChangeKind
 		protocol uint8
@@ -22,8 +24,8 @@ func TestAddsOwn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := AddsOwn(messages[0]); got != tt.want {
-			t.Errorf("%s: AddsOwn() = %v, want %v", name, got, tt.want)
+		if got := addrmark.Added(messages[0]); got != tt.want {
+			t.Errorf("%s: addrmark.Added() = %v, want %v", name, got, tt.want)
 		}
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"github.com/raftvip/raftvip/internal/sys/addrmark"
 	"github.com/raftvip/raftvip/internal/sys/nldump"
 	"github.com/raftvip/raftvip/internal/sys/nlwatch"
-	"github.com/raftvip/raftvip/vip"
 )
 
 // A hostAddress is an address of this machine, with its lifetime according to the kernel.
@@ -96,7 +96,7 @@ func allAddresses(all []netlink.Addr) map[netip.Addr]bool {
 
 func (Linux) Watch(ctx context.Context, changed func()) error {
 	return nlwatch.Follow(ctx, func() error { changed(); return nil }, func(m syscall.NetlinkMessage) {
-		if !isLinkLocal6(m.Data) && !vip.AddsOwn(m) {
+		if !isLinkLocal6(m.Data) && !addrmark.Added(m) {
 			changed()
 		}
 	}, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
