@@ -137,6 +137,14 @@ func (c *Config) Delivered(instances []state.Instance, by ...Delivery) (out []ne
 	return out
 }
 
+// UsesARP reports whether some address of the instances has the delivery ByARP.
+func (c *Config) UsesARP(instances []state.Instance) bool {
+	if c.OnlyARP() {
+		return slices.ContainsFunc(instances, func(in state.Instance) bool { return len(in.Addresses) > 0 })
+	}
+	return len(c.Delivered(instances, ByARP)) > 0
+}
+
 // MovesSlowly reports whether a provider's API alone moves some address of the instances.
 func (c *Config) MovesSlowly(instances []state.Instance) bool {
 	return len(c.Delivered(instances, ByCloud, ByProvider)) > 0

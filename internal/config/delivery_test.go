@@ -38,5 +38,12 @@ func TestOnlyTheOperatorWeakensTheGuarantee(t *testing.T) {
 		if got := c.Index().Delivery("WEB", netip.MustParseAddr("10.0.0.50"), ""); got != tt.want {
 			t.Errorf("%+v: delivery %d", tt, got)
 		}
+		web := []state.Instance{{Name: "WEB", Addresses: []state.Address{{Prefix: netip.MustParsePrefix("10.0.0.50/32")}}}}
+		if got := c.UsesARP(web); got != (tt.want == config.ByARP) {
+			t.Errorf("%+v: UsesARP() = %v", tt, got)
+		}
+		if c.UsesARP([]state.Instance{{Name: "WEB"}}) {
+			t.Errorf("%+v: UsesARP() = true for an instance without an address", tt)
+		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
-	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/network/advertise"
 	"github.com/raftvip/raftvip/internal/network/clientpath"
@@ -61,7 +60,7 @@ func (d *Daemon) knockView() knock.View {
 		v.Groups[t.ID] = t.State().Instances
 	}
 	inDoubt := d.server.Status.Inspector.Platform != "" || d.tiebreak.FiltersARP()
-	if file := d.file.Config(); inDoubt && len(file.Delivered(d.node.LastKnownState().Instances, config.ByARP)) > 0 {
+	if file := d.file.Config(); inDoubt && file.UsesARP(d.node.LastKnownState().Instances) {
 		everywhere, _ := netip.ParseAddrPort("0.0.0.0" + advertise.Listen(d.node.Self(), file)) // port 0 if it names a host
 		v.DaemonPort = everywhere.Port()
 	}

@@ -3,6 +3,7 @@ package gates
 import (
 	"context"
 	"errors"
+	"iter"
 	"maps"
 	"net/netip"
 	"slices"
@@ -49,12 +50,16 @@ func NewHoldings(gates *Gates, main Holding, refresh func()) *Holdings {
 	return &Holdings{main: main, Gates: gates, refresh: refresh}
 }
 
-// Assign records which addresses belong to slots. The next Set moves them.
-func (hs *Holdings) Assign(of map[netip.Addr]*Slot) {
+// Assign records which addresses belong to slots. The next Set moves them. The owner calls it in each iteration, so it allocates only for a change.
+func (hs *Holdings) Assign(of iter.Seq2[netip.Addr, *Slot]) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	if !maps.Equal(hs.of, of) {
-		hs.of, hs.lists = of, nil
+	same, count := true, 0
+	for addr, s := range of {
+		same, count = same && hs.of[addr] == s, count+1
+	}
+	if !same || count != len(hs.of) {
+		hs.of, hs.lists = maps.Collect(of), nil
 	}
 }
 
@@ -165,6 +170,7 @@ func (hs *Holdings) Release(ctx context.Context) error {
 // Status returns the combined status of all sets.
 func (hs *Holdings) Status() vip.Status {
 	st := hs.withUngated(hs.main.Status())
+	st.Addresses = slices.Grow(st.Addresses, len(hs.owners()))
 	for _, s := range hs.Gates.Slots() {
 		more := s.Holding.Status()
 		st.Applied = st.Applied && more.Applied

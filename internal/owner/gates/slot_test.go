@@ -3,6 +3,7 @@ package gates
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -213,7 +214,7 @@ func TestEachAddressSetGetsItsOwnAddresses(t *testing.T) {
 	check("no slots", both, false, nil)
 
 	hs.Gates.Add(s)
-	hs.Assign(map[netip.Addr]*Slot{netip.MustParseAddr("10.0.0.2"): s})
+	hs.Assign(maps.All(map[netip.Addr]*Slot{netip.MustParseAddr("10.0.0.2"): s}))
 	sink := s.Attach(false)
 	check("a slot has the other", both[:1], false, both[1:])
 	if !hs.Waits(netip.MustParseAddr("10.0.0.2")) || hs.Waits(netip.MustParseAddr("10.0.0.1")) {
@@ -285,7 +286,7 @@ func TestAddressStaysUpWhenItChangesGates(t *testing.T) {
 		gates.Add(s)
 		s.Attach(true)
 		s.Mastered(s.Checkpoint())
-		hs.Assign(map[netip.Addr]*Slot{second: s})
+		hs.Assign(maps.All(map[netip.Addr]*Slot{second: s}))
 		changed := hs.Changed()
 		turn()
 		expect("the slot's, which VRRP permits", 1, true, "move 0 1 10.0.0.2")
@@ -294,11 +295,11 @@ func TestAddressStaysUpWhenItChangesGates(t *testing.T) {
 		default:
 			t.Error("the group is not told what changes in a slot")
 		}
-		hs.Assign(nil)
+		hs.Assign(maps.All(map[netip.Addr]*Slot{}))
 		turn()
 		expect("the group's own again", 0, true, "move 1 0 10.0.0.2")
 		s.Revoke()
-		hs.Assign(map[netip.Addr]*Slot{second: s})
+		hs.Assign(maps.All(map[netip.Addr]*Slot{second: s}))
 		turn()
 		expect("the slot's, which VRRP does not permit", 1, false, "move 0 1 10.0.0.2", "delete 10.0.0.2/24 eth0", "disarm 10.0.0.2")
 		stop()

@@ -64,7 +64,7 @@ func largeFile(priority int, peer string) string {
 	return b.String()
 }
 
-// siteSteps measure one site under keepalived, after migrate, and after a restart. Until that, each instance keeps the gate that VRRP has needed.
+// siteSteps measure one site under keepalived, after migrate, and after a restart. Until that at least, each instance keeps the gate that VRRP has needed.
 func (b *bench) siteSteps() []step {
 	rest := siteWindows * b.idleFor
 	run := func(ctx context.Context) error {
