@@ -79,6 +79,7 @@ func (b *bench) manualSteps() (out []step, err error) {
 
 	out = append(out, b.ownersStep(three, defaultHeartbeat, 64, max(1, b.n/4)))
 	out = append(out, b.siteSteps()...)
+	out = append(out, b.commandSteps()...)
 	out = append(out, b.connectionSteps()...)
 	out = append(out, b.tablesSteps()...)
 	return append(out, b.interfaceSteps()...), err

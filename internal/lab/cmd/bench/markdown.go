@@ -114,6 +114,7 @@ no processor stood still for longer than %s ms; "all" has every trial. internal/
 	r.Daemon.write(w)
 	r.Routine.write(w)
 	r.Site.write(w)
+	r.Commands.write(w)
 	r.writeElections(w)
 	r.writeNetwork(w)
 	r.writeAddresses(w)

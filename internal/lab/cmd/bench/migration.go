@@ -84,6 +84,9 @@ func (b *bench) migrationSteps() []step {
 	return []step{{section: migrationSection, name: "from keepalived and back", takes: time.Duration(trials*len(b.rep.Migration)) * trialTakes, run: run}}
 }
 
+// countScript is the content of countHook.
+const countScript = "#!/bin/sh\necho $3 >>/root/hooks\n"
+
 // hookedKeepalived is a pair whose hook adds a line to a file at each change of state.
 type hookedKeepalived struct{ byKeepalived }
 
@@ -91,7 +94,7 @@ func (k hookedKeepalived) start(ctx context.Context, _ *netlab.Lab, machines []*
 	for i, m := range machines {
 		// Without CAP_SYS_RESOURCE, the kernel kills a real-time keepalived after any reload.
 		file := strings.Replace(k.file(machines, i, "notify "+countHook), trial.KeepalivedTuning, "", 1)
-		err := errors.Join(m.WriteFile(countHook, "#!/bin/sh\necho $3 >>/root/hooks\n", 0o755),
+		err := errors.Join(m.WriteFile(countHook, countScript, 0o755),
 			m.WriteFile("/etc/keepalived/keepalived.conf", file, 0o644))
 		if err == nil {
 			_, err = m.Must(ctx, "systemctl enable keepalived && systemctl restart keepalived")

@@ -19,7 +19,7 @@ import (
 // sectionNames are what a run consists of, in this order.
 var sectionNames = []string{
 	"gaps", pairSection, "moves", "connections", "service", restartSection, reactionSection, pacemakerSection, "cloud", routedSection, migrationSection, daemonSection,
-	routineSection, "elections", "loss", "link", "addresses", "load", "idle", siteSection, "groups", "scale", "growth", "size", tablesSection, interfacesSection,
+	routineSection, "elections", "loss", "link", "addresses", "load", "idle", siteSection, commandsSection, "groups", "scale", "growth", "size", tablesSection, interfacesSection,
 }
 
 // defaultHeartbeat is that of a cluster whose configuration does not say.

@@ -37,6 +37,7 @@ type report struct {
 	Daemon      daemonRestarts    `json:"daemon,omitempty"`
 	Routine     routineResults    `json:"routine,omitempty"`
 	Site        siteCosts         `json:"site,omitempty"`
+	Commands    commandTimes      `json:"commands,omitempty"`
 
 	Gaps      []gap            `json:"gaps,omitempty"`
 	Elections []election       `json:"elections,omitempty"`

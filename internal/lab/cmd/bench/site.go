@@ -33,12 +33,18 @@ type siteCost struct {
 type siteCosts []siteCost
 
 // largeKeepalived is a pair with many instances and keepalived's default timing.
-type largeKeepalived struct{ byKeepalived }
+type largeKeepalived struct {
+	byKeepalived
+	instances, perInstance int
+	// further is a line for each instance.
+	further string
+}
 
-func (largeKeepalived) start(ctx context.Context, _ *netlab.Lab, machines []*netlab.Machine) error {
+func (k largeKeepalived) start(ctx context.Context, _ *netlab.Lab, machines []*netlab.Machine) error {
 	for i, m := range machines {
-		file := largeFile(150-50*i, machines[1-i].Host.Addr4(netlab.Front).String())
-		if err := m.WriteFile("/etc/keepalived/keepalived.conf", file, 0o644); err != nil {
+		file := k.fileOf(150-50*i, machines[1-i].Host.Addr4(netlab.Front).String())
+		err := errors.Join(m.WriteFile(countHook, countScript, 0o755), m.WriteFile("/etc/keepalived/keepalived.conf", file, 0o644))
+		if err != nil {
 			return err
 		}
 		if _, err := m.Must(ctx, "systemctl enable keepalived && systemctl restart keepalived"); err != nil {
@@ -48,18 +54,18 @@ func (largeKeepalived) start(ctx context.Context, _ *netlab.Lab, machines []*net
 	return nil
 }
 
-func largeFile(priority int, peer string) string {
+func (k largeKeepalived) fileOf(priority int, peer string) string {
 	var b strings.Builder
-	for i := range siteInstances {
+	for i := range k.instances {
 		fmt.Fprintf(&b, "vrrp_instance V%d {\n interface eth0\n virtual_router_id %[1]d\n priority %d\n advert_int 1\n unicast_peer {\n  %s\n }\n virtual_ipaddress {\n", i+1, priority, peer)
-		for j := range sitePerInstance {
+		for j := range k.perInstance {
 			address := fmt.Sprintf("100.64.%d.%d/32", i, j+1)
 			if i+j == 0 {
 				address = serviceVIP.String() + "/24"
 			}
 			fmt.Fprintf(&b, "  %s\n", address)
 		}
-		b.WriteString(" }\n}\n")
+		fmt.Fprintf(&b, " }\n %s\n}\n", k.further)
 	}
 	return b.String()
 }
@@ -68,7 +74,7 @@ func largeFile(priority int, peer string) string {
 func (b *bench) siteSteps() []step {
 	rest := siteWindows * b.idleFor
 	run := func(ctx context.Context) error {
-		return withServedMachines(ctx, b.binary, largeKeepalived{hostedFile}, func(lab *netlab.Lab, machines []*netlab.Machine) error {
+		return withServedMachines(ctx, b.binary, largeKeepalived{hostedFile, siteInstances, sitePerInstance, ""}, func(lab *netlab.Lab, machines []*netlab.Machine) error {
 			measure := func(product string, units ...string) error {
 				if _, err := lab.WaitOwner(ctx, serviceVIP, machines[0].Host); err != nil {
 					return err

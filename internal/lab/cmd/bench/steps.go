@@ -171,6 +171,9 @@ func (b *bench) steps() ([]step, error) {
 	if b.has(siteSection) {
 		add(b.siteSteps()...)
 	}
+	if b.has(commandsSection) {
+		add(b.commandSteps()...)
+	}
 	if b.has("groups") {
 		add(b.groupSteps()...)
 	}
