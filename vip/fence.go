@@ -19,6 +19,17 @@ func (h *Holding) Fence(addrs []Address) {
 	h.fenced = addrs
 }
 
+// Mute is Fence for addresses that another interface has, and that are in no Set. They stay there, so that a
+// program can bind them, but do not answer on their own link unless this Holding owns.
+func (h *Holding) Mute(addrs []Address) {
+	h.k.mu.Lock()
+	defer h.k.mu.Unlock()
+	if !slices.Equal(addrs, h.muted) {
+		h.k.wake()
+	}
+	h.muted = addrs
+}
+
 // fence gives the guard the fences of all Holdings, and returns when to try again, or never. Owned
 // addresses have theirs too, so that a release leaves no gap.
 func (k *Keeper) fence(now time.Duration) time.Duration {
@@ -36,6 +47,11 @@ func (k *Keeper) fence(now time.Duration) time.Duration {
 			ip, l := a.Prefix.Addr(), k.mirror.link(a.Carrier())
 			if l != nil && !h.ended && (k.mirror.foreign[ip] == 0 || k.unguarded(l, ip) == "") && (a.Base == "" || !isLinkLocal(ip)) {
 				links[guardAddr(ip, l.Index)] = l.Index
+			}
+		}
+		for _, a := range h.muted {
+			if l := k.mirror.link(a.Carrier()); l != nil && !h.ended && !h.own {
+				links[guardAddr(a.Addr(), l.Index)] = l.Index
 			}
 		}
 	}

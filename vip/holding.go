@@ -27,6 +27,7 @@ type Holding struct {
 	wanted   Wanted
 	retained map[netip.Addr]bool // see Retain
 	fenced   []Address           // see Fence
+	muted    []Address           // see Mute
 	seq      uint64              // calls of Set so far
 	applied  uint64              // the latest seq that the loop has processed
 	ended    bool                // Close was called

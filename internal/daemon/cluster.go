@@ -107,7 +107,7 @@ func (d *Daemon) openRunners(listen string) {
 		Backlog:    &d.member.Outages,
 		Claims:     func(group string) owner.Listener { return d.conflicts.Of(group) },
 		Loss:       func() owner.QuorumLoss { return d.member.Quorum.Loss(boottime.Now()) },
-		Announcers: d.observers.Announcers, Hooks: d.observers.Hooks.Activity, Inputs: &d.inputs, Snapshots: &d.snapshots,
+		Announcers: d.observers.Announcers, Hooks: d.observers.Hooks.Activity, Demoting: d.observers.Hooks.Demoting, Inputs: &d.inputs, Snapshots: &d.snapshots,
 	}
 	if !d.kernel.Witness() {
 		d.kernel.Keep(d.memberAt, d.tiebreak.Crowding, keepalivedReturns)

@@ -45,13 +45,14 @@ type Kernel struct {
 	VMACs       *VMACs
 	Keeper      *vip.Keeper // reconciles the addresses of all gates; set by Keep
 	Routes      route.Kernel
+	// Fence is that of vip.KeeperConfig. It is nil if the guard cannot silence an address.
+	Fence func(map[netip.Addr]int) error
 	// Leftovers are the addresses that Open has found in the kernel. It has removed them, unless they are carried.
 	Leftovers []vip.Leftover
 
 	carried   []vip.Address // see InheritCarried
 	log       *slog.Logger
-	cleanedUp bool // see addressLifetime
-	fence     func(map[netip.Addr]int) error
+	cleanedUp bool          // see addressLifetime
 	numbers   guard.Numbers // of the gates
 	closers   []func()      // of what Open has opened, in that order
 }
@@ -150,7 +151,7 @@ func Open(c Config) (_ *Kernel, err error) {
 		}
 	})
 	if k.Silences() {
-		k.VMACs.guard, k.fence = g, g.Fence
+		k.VMACs.guard, k.Fence = g, g.Fence
 	}
 	routes, err := route.Open(host)
 	if err != nil {
@@ -193,7 +194,7 @@ func (k *Kernel) Witness() bool { return k.Host == nil }
 func (k *Kernel) Keep(member func(netip.Addr) string, crowding func() int, bequeathing func() bool) {
 	k.Keeper = vip.NewKeeper(vip.KeeperConfig{
 		Host: k.Links.Beside(k.Host), Announcer: k.Announcer, Guard: k.Guard, Logger: k.log, Journal: k.Journal,
-		Lifetime: addressLifetime(k.Guard.Kind(), k.cleanedUp, k.Guard.AddressLifetime()), Traffic: k.Hearing, Fence: k.fence, Crowding: crowding, Bequeathing: bequeathing,
+		Lifetime: addressLifetime(k.Guard.Kind(), k.cleanedUp, k.Guard.AddressLifetime()), Traffic: k.Hearing, Fence: k.Fence, Crowding: crowding, Bequeathing: bequeathing,
 		Unguarded: func(link string, addr netip.Addr) string { return k.notToSilence(link, addr, member) },
 	})
 }

@@ -237,7 +237,9 @@ func (f *follower) catchUp(running, ctx, final context.Context, at *course) (goe
 				all = false
 			}
 		}
-		f.advance(now, func(p *progress) { p.tried, p.complete = true, p.complete || all && !newer })
+		f.advance(now, func(p *progress) {
+			p.tried, p.complete, p.repeatsAll = true, p.complete || all && !newer, p.repeatsAll && !all
+		})
 		ended()
 		prepared()
 		if now.State != Master && !newer {

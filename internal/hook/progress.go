@@ -27,6 +27,8 @@ type progress struct {
 	// repeats is a request of RepeatBackup, and repeated means that one was granted.
 	repeats  repetition
 	repeated bool
+	// repeatsAll is set from the grant of repeatAll until no command is due.
+	repeatsAll bool
 }
 
 // next returns the progress of a new state. A failure stands while its repetition waits.

@@ -5,12 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/wait"
 )
-
-// restartWithin is how long after a move a service's return counts as the end of its restart, whose stop waits up to
-// 20 s for a provider. A later start ends a copy of the data, which must not begin anew, or is an operator's.
-const restartWithin = 25 * time.Second
 
 // RepeatBackup runs a command for BACKUP again at once if it may have missed a service that has just returned.
 // writerDown is when that service went down, or zero if it has no role to lose. RepeatBackup acts once in each
@@ -29,6 +26,23 @@ func (h *Hooks) RepeatBackup(writerDown time.Time) {
 	}
 }
 
+// Demoting reports whether the commands for BACKUP have yet to reach a service that has returned with its role.
+func (h *Hooks) Demoting() (some bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, f := range h.followers {
+		f.mu.Lock()
+		some = some || f.progress.demotes(time.Now())
+		f.mu.Unlock()
+	}
+	return some
+}
+
+// demotes gives up on a command that never ends, or keeps failing.
+func (p progress) demotes(now time.Time) bool {
+	return (p.repeats == repeatAll || p.repeatsAll) && now.Sub(p.entered) < 2*policy.RestartWithin
+}
+
 // A repetition says which commands RepeatBackup has asked for.
 type repetition int
 
@@ -42,7 +56,7 @@ const (
 // can hide its failure, and a database forgets its role in a restart.
 func (p *progress) request(writerDown, now time.Time) {
 	switch {
-	case !writerDown.IsZero() && !writerDown.After(p.entered) && now.Sub(p.entered) < restartWithin:
+	case !writerDown.IsZero() && !writerDown.After(p.entered) && now.Sub(p.entered) < policy.RestartWithin:
 		p.repeats = repeatAll
 	case !p.complete || len(p.failures) > 0:
 		p.repeats = max(p.repeats, repeatFailed)
@@ -56,6 +70,7 @@ func (p *progress) take(all []call) (keywords []string) {
 		for _, c := range all {
 			keywords = append(keywords, c.hook.Keyword)
 		}
+		p.repeatsAll = true
 	case repeatFailed:
 		keywords = slices.Collect(maps.Keys(p.failures))
 	case repeatNone:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/policy"
 	"github.com/raftvip/raftvip/internal/script"
 )
 
@@ -20,7 +21,7 @@ func TestCommandsThatAReturningServiceRepeats(t *testing.T) {
 		"a crash":               {down: before, returns: time.Second, want: both},
 		"a proxy":               {returns: time.Second},
 		"a restart by the hook": {down: entered.Add(time.Millisecond), returns: time.Second},
-		"an operator's start":   {down: before, returns: restartWithin},
+		"an operator's start":   {down: before, returns: policy.RestartWithin},
 		"a failure":             {down: before, returns: time.Hour, failed: both[:1], want: both[:1]},
 	} {
 		p := progress{entered: entered, complete: true, failures: make(map[string]script.Result)}

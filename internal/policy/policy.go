@@ -98,6 +98,10 @@ type Node struct {
 	ReportAge time.Duration
 }
 
+// RestartWithin is how long after a move a service's return counts as the end of its restart, whose stop waits up to
+// 20 s for a provider. A later start ends a copy of the data, which must not begin anew, or is an operator's.
+const RestartWithin = 25 * time.Second
+
 // Hooks says what a node's commands for its changes of state are doing.
 type Hooks struct {
 	Running bool `json:"running,omitempty"`

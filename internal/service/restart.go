@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/settings"
 )
@@ -23,4 +24,10 @@ func OutwaitsRestart(instances []state.Instance, file *config.Config, cluster *s
 	// Without a driver, the master hook is why a move is slow, and nothing shows what else it does.
 	slow, mayPromote := byDriver || masterHook, masterHook && (!byDriver || some(file.HasBackupHook))
 	return func(name string) bool { return slow && (!mayPromote || settings.IsProxy(name)) }
+}
+
+// Writers returns the services that the hooks may promote, for instances whose move is slow.
+func (t *Tracker) Writers(instances []state.Instance) []api.Service {
+	file, cluster := t.File.Config(), t.Cluster.LastKnownState()
+	return t.States(slices.DeleteFunc(slices.Clone(Of(instances, file, cluster)), OutwaitsRestart(instances, file, cluster)), nil)
 }

@@ -53,6 +53,8 @@ type Parts struct {
 	Claims func(group string) owner.Listener
 	// Hooks says what the hooks of a group, by name, are doing.
 	Hooks func(group string) policy.Hooks
+	// Demoting is that of hook.Hooks.
+	Demoting func() bool
 	// Describe adds the fields that belong to no group to this node's health report.
 	Describe func(*health.NodeReport)
 	// Backlog keeps the entries of the history that this node cannot commit.

@@ -155,6 +155,52 @@ func TestCloudPairDemotesADatabaseWhenItReturns(t *testing.T) {
 	}
 }
 
+// A slowDemotion is a backup hook that takes a second.
+type slowDemotion struct{}
+
+func (slowDemotion) Run(_ context.Context, c script.Command) script.Result {
+	if slices.Contains(c.Argv, "demote") {
+		time.Sleep(time.Second)
+	}
+	return script.Result{Exited: true}
+}
+
+func TestCloudNodeIsSilentUntilItsCrashedDatabaseIsDemoted(t *testing.T) {
+	crash := func(p cloudPair, service string) { p.a.Units.Kill(service); p.a.Units.Fail(service) }
+	alone := func(p cloudPair, service string) { p.b.PowerOff(); time.Sleep(10 * time.Second); crash(p, service) }
+	both, never := []string{promotes, demotes}, [3]bool{}
+	for name, c := range map[string]struct {
+		service string
+		hooks   []string
+		event   func(cloudPair, string)
+		down    time.Duration
+		silent  [3]bool // before the return, during the hook's second run, and afterwards
+	}{
+		"a database":             {"redis", both, crash, 2 * time.Second, [3]bool{true, true, false}},
+		"a late return":          {"redis", both, crash, 30 * time.Second, never},
+		"a proxy":                {"haproxy", both, crash, 10 * time.Second, never},
+		"a hook that only mails": {"redis", []string{promotes}, crash, 10 * time.Second, never},
+		"no successor":           {"redis", both, alone, 2 * time.Second, never},
+		"a transfer":             {"redis", both, func(p cloudPair, _ string) { p.beginTransfer(p.a) }, 500 * time.Millisecond, never},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHooksOfBoth(t, daemontest.File(100, c.hooks...), slowDemotion{}, func(p cloudPair, _ *promotion) {
+				p.track(c.service)
+				c.event(p, c.service)
+				var got [3]bool
+				for i, pause := range []time.Duration{c.down, 900 * time.Millisecond, 150 * time.Millisecond} {
+					time.Sleep(pause)
+					got[i] = p.a.Fences(daemontest.VIP)
+					p.a.Units.Set(c.service, true)
+				}
+				if got != c.silent {
+					p.t.Errorf("the previous owner is silent: %v, want %v", got, c.silent)
+				}
+			})
+		})
+	}
+}
+
 // falseLastLine is a demotion beside a notify script that always fails.
 type falseLastLine struct{ demotion }
 

@@ -92,24 +92,21 @@ func TestCloudCaseRedisWithDefaultFencing(t *testing.T) {
 	}, byRaftvip)
 	// A replica's dump.rdb would be old data to return with.
 	const crash = "rm -f /var/lib/redis/dump.rdb && kill -9 $(systemctl show -P MainPID redis-server) && sleep 12"
-	time.Sleep(service.NewFor) // until then, a new service ranks lower
-	// Redis replicates asynchronously, so the write of the last moment can be lost.
-	if d.lostWrites(client, "systemctl stop raftvip && sleep 2 && systemctl start raftvip") > 1 {
-		t.Fail()
+	try := func(work string) {
+		time.Sleep(service.NewFor) // until then, a new service ranks lower, and one that crashes is in a loop
+		// Redis replicates asynchronously, so the write of the last moment can be lost.
+		if d.lostWrites(client, work) > 1 {
+			t.Fail()
+		}
 	}
-	time.Sleep(service.NewFor) // a service that crashes sooner is in a loop
-	d.lostWrites(client, crash)
-	// The returning Redis is a primary until notify_backup has run, so its writes of that moment are excused too.
-	must(t, client.findLostKeys())
+	try("systemctl stop raftvip && sleep 2 && systemctl start raftvip")
+	try(crash)
 
 	for _, m := range d.pair { // many scripts hide a failure
 		d.run(m, "sed -i 's/exit 75/true/' /usr/local/bin/redis-admin")
 	}
-	for _, work := range []string{crash, "systemctl restart redis-server"} {
-		time.Sleep(service.NewFor)
-		d.lostWrites(client, work)
-		must(t, client.findLostKeys())
-	}
+	try(crash)
+	try("systemctl restart redis-server")
 }
 
 // serveRegister runs a store on the first client, and adds it to the machines' files as exec:lab.

@@ -37,6 +37,7 @@ type kernel struct {
 	routes      []string
 	connections connectionTable
 	carry       carry
+	fenced      map[netip.Addr]int
 }
 
 func newKernel(p *process) *kernel {
@@ -91,10 +92,25 @@ func (p *process) OpenKernel(c dataplane.Config) (*dataplane.Kernel, error) {
 	p.w.mu.Unlock()
 	k := dataplane.Over(p.kernel, p.kernel, c.Log)
 	k.Guard, k.Hearing, k.Routes, k.Connections = p.kernel, busyLinks{}, routeTable{p.kernel}, connectionKernel{p.kernel, k.Links.Current}
+	if p.w.Loopbacks { // only a copy there answers without a gate
+		k.Fence = p.kernel.fence
+	}
 	if err == nil {
 		k.Leftovers, err = p.kernel.adopt(c)
 	}
 	return k, err
+}
+
+func (k *kernel) fence(links map[netip.Addr]int) error {
+	k.call(func() { k.fenced = links })
+	return nil
+}
+
+// Fences reports whether the guard drops the packets for an address that no gate covers. It needs World.Loopbacks.
+func (m *Machine) Fences(addr netip.Addr) bool {
+	m.w.mu.Lock()
+	defer m.w.mu.Unlock()
+	return m.process.kernel.fenced[addr] != 0
 }
 
 // evaluate tells the world which addresses answer now. The world's mutex is held.

@@ -1,0 +1,34 @@
+package grouprunner
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
+	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/vip"
+)
+
+// muted returns the ungated addresses while a database could confirm writes beside its promoted replica. It returns
+// from a crash as a primary, and the provider delivers to it until the move has ended.
+func (s *Set) muted(t *Runner, instances []state.Instance, ungated map[netip.Addr]bool) []vip.Address {
+	if len(ungated) == 0 {
+		return nil
+	}
+	// The services come first, because the hooks learn of a return before it shows.
+	writers := s.Services.Writers(instances)
+	if !mayReturn(writers, time.Now()) && (len(writers) == 0 || !s.Demoting()) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(s.Resolver.Listed(t.ID)), func(a vip.Address) bool { return !ungated[a.Addr()] })
+}
+
+// mayReturn reports whether a service has just failed. One that is being stopped or restarted still serves.
+func mayReturn(services []api.Service, now time.Time) bool {
+	return slices.ContainsFunc(services, func(s api.Service) bool {
+		servesNobody := s.Failed() || s.State == api.ServiceDown && (s.Cause == api.ServiceEnded || s.Cause == api.ServiceStarting)
+		return servesNobody && now.Sub(s.Since) < policy.RestartWithin
+	})
+}
