@@ -238,7 +238,7 @@ func (f *follower) catchUp(running, ctx, final context.Context, at *course) (goe
 			}
 		}
 		f.advance(now, func(p *progress) {
-			p.tried, p.complete, p.repeatsAll = true, p.complete || all && !newer, p.repeatsAll && !all
+			p.finish(now.State, all && !newer)
 		})
 		ended()
 		prepared()

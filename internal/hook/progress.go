@@ -27,8 +27,8 @@ type progress struct {
 	// repeats is a request of RepeatBackup, and repeated means that one was granted.
 	repeats  repetition
 	repeated bool
-	// repeatsAll is set from the grant of repeatAll until no command is due.
-	repeatsAll bool
+	// demoteBy is set while a service that has returned with its role awaits the commands for BACKUP. It is when that wait ends.
+	demoteBy time.Time
 }
 
 // next returns the progress of a new state. A failure stands while its repetition waits.
@@ -37,7 +37,18 @@ func (p progress) next(now Present, at time.Time) progress {
 	if p.of.repeatedBy(now) {
 		next.failures = p.failures
 	}
+	if now.State != Master {
+		next.demoteBy = p.demoteBy
+	}
 	return next
+}
+
+// finish notes the end of a pass over the commands of a state. all means that none is due any more.
+func (p *progress) finish(state State, all bool) {
+	p.tried, p.complete = true, p.complete || all
+	if all && state == Backup && p.repeats != repeatAll {
+		p.demoteBy = time.Time{}
+	}
 }
 
 // masterHook describes the commands of a MASTER. It reports false if they have succeeded, or if there are none.

@@ -17,7 +17,10 @@ func (h *Hooks) RepeatBackup(writerDown time.Time) {
 	defer h.mu.Unlock()
 	for _, f := range h.followers {
 		f.mu.Lock()
-		if p := &f.progress; f.now.State == Backup && !p.repeated {
+		switch p := &f.progress; {
+		case f.now.State == Fault: // the commands for BACKUP follow when its check passes
+			p.awaitDemotion(writerDown, time.Now())
+		case f.now.State == Backup && !p.repeated:
 			if p.request(writerDown, time.Now()); p.repeats != repeatNone {
 				wait.Notify(f.wake)
 			}
@@ -32,15 +35,20 @@ func (h *Hooks) Demoting() (some bool) {
 	defer h.mu.Unlock()
 	for _, f := range h.followers {
 		f.mu.Lock()
-		some = some || f.progress.demotes(time.Now())
+		some = some || time.Now().Before(f.progress.demoteBy)
 		f.mu.Unlock()
 	}
 	return some
 }
 
-// demotes gives up on a command that never ends, or keeps failing.
-func (p progress) demotes(now time.Time) bool {
-	return (p.repeats == repeatAll || p.repeatsAll) && now.Sub(p.entered) < 2*policy.RestartWithin
+// awaitDemotion notes a returned service if the state began while that was down, and reports whether it did. The wait
+// has a limit, because a command may never end.
+func (p *progress) awaitDemotion(writerDown, now time.Time) bool {
+	missed := !writerDown.IsZero() && !writerDown.After(p.entered) && now.Sub(p.entered) < policy.RestartWithin
+	if missed {
+		p.demoteBy = writerDown.Add(2 * policy.RestartWithin)
+	}
+	return missed
 }
 
 // A repetition says which commands RepeatBackup has asked for.
@@ -56,7 +64,7 @@ const (
 // can hide its failure, and a database forgets its role in a restart.
 func (p *progress) request(writerDown, now time.Time) {
 	switch {
-	case !writerDown.IsZero() && !writerDown.After(p.entered) && now.Sub(p.entered) < policy.RestartWithin:
+	case p.awaitDemotion(writerDown, now):
 		p.repeats = repeatAll
 	case !p.complete || len(p.failures) > 0:
 		p.repeats = max(p.repeats, repeatFailed)
@@ -70,7 +78,6 @@ func (p *progress) take(all []call) (keywords []string) {
 		for _, c := range all {
 			keywords = append(keywords, c.hook.Keyword)
 		}
-		p.repeatsAll = true
 	case repeatFailed:
 		keywords = slices.Collect(maps.Keys(p.failures))
 	case repeatNone:

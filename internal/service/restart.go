@@ -2,6 +2,7 @@ package service
 
 import (
 	"slices"
+	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
@@ -26,8 +27,28 @@ func OutwaitsRestart(instances []state.Instance, file *config.Config, cluster *s
 	return func(name string) bool { return slow && (!mayPromote || settings.IsProxy(name)) }
 }
 
-// Writers returns the services that the hooks may promote, for instances whose move is slow.
-func (t *Tracker) Writers(instances []state.Instance) []api.Service {
+// LostWriters returns the services that the hooks may promote, and whose last failure ended a steady run. The instances
+// must move slowly. Beside a proxy there are none, because the addresses then have other clients.
+func (t *Tracker) LostWriters(instances []state.Instance) (all []api.Service) {
 	file, cluster := t.File.Config(), t.Cluster.LastKnownState()
-	return t.States(slices.DeleteFunc(slices.Clone(Of(instances, file, cluster)), OutwaitsRestart(instances, file, cluster)), nil)
+	names := Of(instances, file, cluster)
+	if slices.ContainsFunc(names, settings.IsProxy) || slices.ContainsFunc(names, OutwaitsRestart(instances, file, cluster)) {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, name := range names {
+		if s := t.getLocked(name); s.upFor >= NewFor {
+			all = append(all, s.shown)
+		}
+	}
+	return all
+}
+
+// wentDown returns when a service that is down has ceased to run, or zero if it was never seen up.
+func (t tracked) wentDown() time.Time {
+	if t.upFor == 0 {
+		return time.Time{}
+	}
+	return t.shown.Since
 }

@@ -82,6 +82,8 @@ type tracked struct {
 	listened bool
 	// lastRun is for how long the previous marker existed, or zero if there was none.
 	lastRun time.Duration
+	// upFor is for how long it had been up when it last went down, or zero if it was never seen up.
+	upFor time.Duration
 	// released is set once the stop that has removed the marker waits no longer.
 	released bool
 	// shown is the state that follows from the rest. Its State is never api.ServiceNew.
@@ -188,6 +190,7 @@ func (t *tracked) runs() bool { return !t.marker.IsZero() && !t.answer.refutes(t
 // judge updates shown.
 func (t *tracked) judge(now time.Time) {
 	s := &t.shown
+	wasUp := s.State == api.ServiceUp && !s.Checking
 	awaitsMarker := t.marker.IsZero() && t.answer.settledUp()
 	isUnknown := !t.setUp && t.lastRun == 0 // a marker that has gone shows that the tracking works
 	s.Checking = isUnknown && (!t.answer.given || awaitsMarker)
@@ -200,6 +203,9 @@ func (t *tracked) judge(now time.Time) {
 		}
 		s.State = api.ServiceUp
 		return
+	}
+	if wasUp {
+		t.upFor = now.Sub(s.Since)
 	}
 	if s.State != api.ServiceDown {
 		*s = api.Service{Name: s.Name, State: api.ServiceDown, Since: now, Unnoticed: t.stall.stopped.Seconds()}

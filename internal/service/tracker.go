@@ -68,7 +68,7 @@ type Config struct {
 	BoundElsewhere func() []Bound
 	// Changed is notified when a state or a port has changed.
 	Changed *wait.Signal
-	// Returned, if not nil, is called when a service that went down at some time is up. It must neither block nor call the Tracker.
+	// Returned, if not nil, is called when a service that went down at some time is up. down is zero if it has not run before. It must neither block nor call the Tracker.
 	Returned func(name string, down time.Time)
 	Log      *slog.Logger
 }
@@ -190,7 +190,7 @@ func (t *Tracker) update(name string, change func(*tracked)) tracked {
 		t.logChange(before.shown, s.shown)
 	}
 	if returned := before.shown.State == api.ServiceDown && s.shown.State == api.ServiceUp; returned && t.Returned != nil {
-		t.Returned(name, before.shown.Since)
+		t.Returned(name, before.wentDown())
 	}
 	return *s
 }

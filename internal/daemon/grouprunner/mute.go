@@ -18,7 +18,7 @@ func (s *Set) muted(t *Runner, instances []state.Instance, ungated map[netip.Add
 		return nil
 	}
 	// The services come first, because the hooks learn of a return before it shows.
-	writers := s.Services.Writers(instances)
+	writers := s.Services.LostWriters(instances)
 	if !mayReturn(writers, time.Now()) && (len(writers) == 0 || !s.Demoting()) {
 		return nil
 	}

@@ -168,6 +168,21 @@ func (slowDemotion) Run(_ context.Context, c script.Command) script.Result {
 func TestCloudNodeIsSilentUntilItsCrashedDatabaseIsDemoted(t *testing.T) {
 	crash := func(p cloudPair, service string) { p.a.Units.Kill(service); p.a.Units.Fail(service) }
 	alone := func(p cloudPair, service string) { p.b.PowerOff(); time.Sleep(10 * time.Second); crash(p, service) }
+	loop := func(p cloudPair, service string) {
+		crash(p, service)
+		time.Sleep(time.Second)
+		p.a.Units.Set(service, true)
+		time.Sleep(3 * time.Second)
+		crash(p, service)
+	}
+	besideProxy := func(p cloudPair, service string) { p.track("nginx"); crash(p, service) }
+	beforeAStart := func(p cloudPair, service string) {
+		crash(p, service)
+		time.Sleep(time.Minute)
+		p.a.Terminate()
+		time.Sleep(time.Minute)
+		p.a.Start()
+	}
 	both, never := []string{promotes, demotes}, [3]bool{}
 	for name, c := range map[string]struct {
 		service string
@@ -177,6 +192,9 @@ func TestCloudNodeIsSilentUntilItsCrashedDatabaseIsDemoted(t *testing.T) {
 		silent  [3]bool // before the return, during the hook's second run, and afterwards
 	}{
 		"a database":             {"redis", both, crash, 2 * time.Second, [3]bool{true, true, false}},
+		"a crash loop":           {"redis", both, loop, 2 * time.Second, never},
+		"beside a proxy":         {"php-fpm", both, besideProxy, 2 * time.Second, never},
+		"an old failure":         {"redis", both, beforeAStart, 2 * time.Second, never},
 		"a late return":          {"redis", both, crash, 30 * time.Second, never},
 		"a proxy":                {"haproxy", both, crash, 10 * time.Second, never},
 		"a hook that only mails": {"redis", []string{promotes}, crash, 10 * time.Second, never},
@@ -199,6 +217,24 @@ func TestCloudNodeIsSilentUntilItsCrashedDatabaseIsDemoted(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCloudNodeRunsItsBackupHookOnceAtABoot(t *testing.T) {
+	hook := new(demotion)
+	withHooksOfBoth(t, daemontest.File(100, promotes, demotes), hook, func(p cloudPair, _ *promotion) {
+		p.track("redis")
+		p.a.PowerOff()
+		p.a.Units.Set("redis", false)
+		time.Sleep(time.Minute)
+		hook.runs.Store(0)
+		p.a.Start()
+		time.Sleep(8 * time.Second)
+		p.a.Units.Set("redis", true)
+		time.Sleep(5 * time.Second)
+		if runs := hook.runs.Load(); runs != 1 {
+			p.t.Errorf("the backup hook ran %d times, want once", runs)
+		}
+	})
 }
 
 // falseLastLine is a demotion beside a notify script that always fails.

@@ -107,6 +107,13 @@ func TestCloudCaseRedisWithDefaultFencing(t *testing.T) {
 	}
 	try(crash)
 	try("systemctl restart redis-server")
+
+	// A check keeps the node in FAULT beyond the return of Redis, so notify_backup runs only later.
+	for _, m := range d.pair {
+		d.run(m, `sed -i '/^vrrp_instance/a track_script {\n alive\n}' `+ownFile+` && sed -i '/^vrrp_script/a rise 2' `+ownFile+` && raftvip reload`)
+		d.run(m, `sed -i 's/^Restart=always/&\nRestartSec=3/' /etc/systemd/system/redis-server.service.d/*.conf && systemctl daemon-reload`)
+	}
+	try(crash)
 }
 
 // serveRegister runs a store on the first client, and adds it to the machines' files as exec:lab.
