@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"reflect"
 	"slices"
@@ -253,6 +254,19 @@ func TestUndoThatMustMoveSaysSoAndGoesOn(t *testing.T) {
 			wantText(t, h.talk.String(), "will move", "notify_master of V still runs", "can be lost")
 		}
 		h.wantKeepalived()
+	})
+}
+
+func TestUndoMovesMoreAddressesThanKeepalivedReloadsInTime(t *testing.T) {
+	var addresses strings.Builder
+	for i := range mostReloaded {
+		fmt.Fprintf(&addresses, "198.18.%d.%d\n", i/250, i%250+1)
+	}
+	onBackup(t, "a large site", instanceWith("virtual_ipaddress_excluded {\n"+addresses.String()+"}"), func(t *testing.T, h *fakeHost) {
+		h.inPlace = true
+		testutil.Must(t, h.run(joiningInPlace))
+		testutil.Must(t, h.undo(Options{DryRun: true}))
+		wantText(t, h.talk.String(), "will move", "more than 1000 addresses")
 	})
 }
 

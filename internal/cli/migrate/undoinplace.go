@@ -18,6 +18,9 @@ import (
 // This file brings keepalived back in place. keepalived cannot adopt a state: it starts as a backup, and runs its hooks.
 // But a reload keeps the state, and runs none. So it starts beside the daemon without its hooks, and gets them by a reload.
 
+// mostReloaded is how many addresses keepalived may have at that reload. With 4000 it was silent for up to 20 s, so its peer took over.
+const mostReloaded = 1000
+
 // whyUndoMoves says why keepalived cannot return in place, or returns "".
 func (m *Migration) whyUndoMoves(st api.Status) string {
 	isUntracked := func(a config.Address) bool { return a.Options.NoTrack }
@@ -33,6 +36,8 @@ func (m *Migration) whyUndoMoves(st api.Status) string {
 		return "raftvip removes its static_ipaddress when it stops"
 	case slices.ContainsFunc(m.file.Instances, func(in *config.Instance) bool { return slices.ContainsFunc(in.Addresses, isUntracked) }):
 		return "a starting keepalived deletes the addresses, and one with no_track is not put back"
+	case len(placement.FileAddresses(m.file)) > mostReloaded:
+		return fmt.Sprintf("with more than %d addresses, keepalived can miss its advertisements while it gets its hooks back", mostReloaded)
 	case runningHook >= 0:
 		return fmt.Sprintf("%s of %s still runs, and keepalived must run it again", st.Hooks[runningHook].Hook, st.Hooks[runningHook].Name)
 	}

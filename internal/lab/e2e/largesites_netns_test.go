@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -145,7 +146,14 @@ func TestMigrationCaseInPlaceOfALargeSite(t *testing.T) {
 			for i := range clients {
 				clients[i].every = 0
 			}
-			f.thereAndBack(clients, "")
+			f.there(clients, "")
+			if s.split {
+				f.andBack(clients)
+			} else {
+				for _, m := range slices.Backward(f.machines) {
+					f.says(m, "raftvip migrate --undo", "because with more than 1000 addresses")
+				}
+			}
 			s.awaitAddresses(f)
 		})
 	}

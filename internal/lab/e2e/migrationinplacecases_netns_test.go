@@ -26,6 +26,12 @@ func newCountedPair(t *testing.T, globals string, lines ...string) (f *fleet, lb
 // thereAndBack migrates in the opposite order of the machines, and undoes that in their order.
 func (f *fleet) thereAndBack(clients []openClient, flags string) {
 	f.t.Helper()
+	f.there(clients, flags)
+	f.andBack(clients)
+}
+
+func (f *fleet) there(clients []openClient, flags string) {
+	f.t.Helper()
 	f.inPlace("the migration", clients, func() {
 		line := "raftvip migrate " + flags
 		for i, m := range slices.Backward(f.machines) {
@@ -44,6 +50,10 @@ func (f *fleet) thereAndBack(clients []openClient, flags string) {
 		f.runAll(`systemctl daemon-reload && pid=$(pgrep -f '^/usr/sbin/raftvip run') && grep raftvip.service /proc/$pid/cgroup &&
 			systemctl show -p Names -p MainPID raftvip | xargs | grep "MainPID=$pid " | grep -e keepalived -e hapee && cat /run/keepalived.pid /run/hapee*/*.pid | grep -x $pid`)
 	}
+}
+
+func (f *fleet) andBack(clients []openClient) {
+	f.t.Helper()
 	f.inPlace("the way back", clients, func() {
 		for _, m := range f.machines {
 			f.tells(m, "raftvip migrate --undo")

@@ -24,5 +24,5 @@ func TestMigrationCaseOfTheREADME(t *testing.T) {
 		}
 	})
 	f.awaitHealthyPair()
-	f.run(lb1, "! raftvip status | grep VRRP")
+	f.run(lb1, "! raftvip status | grep -v '^why ' | grep VRRP") // that line tells of the migration
 }
