@@ -237,9 +237,7 @@ func (f *follower) catchUp(running, ctx, final context.Context, at *course) (goe
 				all = false
 			}
 		}
-		f.advance(now, func(p *progress) {
-			p.finish(now.State, all && !newer)
-		})
+		f.advance(now, func(p *progress) { p.finish(now.State, all && !newer) })
 		ended()
 		prepared()
 		if now.State != Master && !newer {

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"regexp"
 	"slices"
 	"time"
 
@@ -27,18 +28,20 @@ func OutwaitsRestart(instances []state.Instance, file *config.Config, cluster *s
 	return func(name string) bool { return slow && (!mayPromote || settings.IsProxy(name)) }
 }
 
+// databaseUnit matches the services of the usual databases with a primary and replicas.
+var databaseUnit = regexp.MustCompile(`^(postgres(ql)?|mysqld?|mariadb|redis|valkey|keydb)([-_@0-9].*)?$`)
+
 // LostWriters returns the services that the hooks may promote, and whose last failure ended a steady run. The instances
-// must move slowly. Beside a proxy there are none, because the addresses then have other clients.
+// must move slowly. Beside a proxy only a known database counts: any other service is likely a web site's backend.
 func (t *Tracker) LostWriters(instances []state.Instance) (all []api.Service) {
 	file, cluster := t.File.Config(), t.Cluster.LastKnownState()
-	names := Of(instances, file, cluster)
-	if slices.ContainsFunc(names, settings.IsProxy) || slices.ContainsFunc(names, OutwaitsRestart(instances, file, cluster)) {
-		return nil
-	}
+	names, hasNoRole := Of(instances, file, cluster), OutwaitsRestart(instances, file, cluster)
+	hasProxy := slices.ContainsFunc(names, settings.IsProxy)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, name := range names {
-		if s := t.getLocked(name); s.upFor >= NewFor {
+		mayWrite := !hasNoRole(name) && (!hasProxy || databaseUnit.MatchString(name))
+		if s := t.getLocked(name); mayWrite && s.upFor >= NewFor {
 			all = append(all, s.shown)
 		}
 	}

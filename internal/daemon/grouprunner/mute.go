@@ -8,8 +8,23 @@ import (
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/policy"
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/vip"
 )
+
+// mute applies muted, and logs when that begins or ceases to affect clients. Only the owner's loop calls it.
+func (s *Set) mute(t *Runner, instances []state.Instance, ungated map[netip.Addr]bool) {
+	addresses := s.muted(t, instances, ungated)
+	t.holding.Mute(addresses)
+	wasSilent := t.silent
+	t.silent = len(addresses) > 0 && !t.gate.Valid(boottime.Now())
+	switch {
+	case t.silent && !wasSilent:
+		s.log.Info("this node stops answering until notify_backup has demoted its failed service", "group", s.Node.GroupName(t.ID))
+	case wasSilent && !t.silent:
+		s.log.Info("this node answers again for what the provider delivers to it", "group", s.Node.GroupName(t.ID))
+	}
+}
 
 // muted returns the ungated addresses while a database could confirm writes beside its promoted replica. It returns
 // from a crash as a primary, and the provider delivers to it until the move has ended.

@@ -55,7 +55,7 @@ func (s *Set) placed(t *Runner, list *state.State) (p owner.Resolved) {
 	if t.holding != nil && !passive {
 		gated, ungated := s.Resolver.Gated(t.ID)
 		t.holding.Fence(gated)
-		t.holding.Mute(s.muted(t, list.Instances, ungated))
+		s.mute(t, list.Instances, ungated)
 		t.Kept.Ungate(ungated)
 	}
 	if fault := s.file.Fault(); fault != "" {

@@ -39,6 +39,7 @@ type Runner struct {
 	advice  *advice
 	history chan state.Command // entries that wait to be written to the history
 	targets atomic.Pointer[knownTargets]
+	silent  bool // see mute
 	// continued is set from continueTenure until the next history entry.
 	continued atomic.Bool
 	stop      context.CancelFunc

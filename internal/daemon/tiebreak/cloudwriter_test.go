@@ -194,6 +194,7 @@ func TestCloudNodeIsSilentUntilItsCrashedDatabaseIsDemoted(t *testing.T) {
 		"a database":             {"redis", both, crash, 2 * time.Second, [3]bool{true, true, false}},
 		"a crash loop":           {"redis", both, loop, 2 * time.Second, never},
 		"beside a proxy":         {"php-fpm", both, besideProxy, 2 * time.Second, never},
+		"a database and a proxy": {"postgresql@15-main", both, besideProxy, 2 * time.Second, [3]bool{true, true, false}},
 		"an old failure":         {"redis", both, beforeAStart, 2 * time.Second, never},
 		"a late return":          {"redis", both, crash, 30 * time.Second, never},
 		"a proxy":                {"haproxy", both, crash, 10 * time.Second, never},

@@ -108,12 +108,20 @@ func TestCloudCaseRedisWithDefaultFencing(t *testing.T) {
 	try(crash)
 	try("systemctl restart redis-server")
 
-	// A check keeps the node in FAULT beyond the return of Redis, so notify_backup runs only later.
+	// A check keeps the node in FAULT beyond the return of Redis, so notify_backup runs only later. Redis must return before the provider has finished.
 	for _, m := range d.pair {
+		d.run(m, "sed -i 's/|| true/|| exit 75/' /usr/local/bin/redis-admin") // the check uses it too
 		d.run(m, `sed -i '/^vrrp_instance/a track_script {\n alive\n}' `+ownFile+` && sed -i '/^vrrp_script/a rise 2' `+ownFile+` && raftvip reload`)
-		d.run(m, `sed -i 's/^Restart=always/&\nRestartSec=3/' /etc/systemd/system/redis-server.service.d/*.conf && systemctl daemon-reload`)
+		d.run(m, `sed -i 's/^Restart=always/&\nRestartSec=2/' /etc/systemd/system/redis-server.service.d/*.conf && systemctl daemon-reload`)
 	}
 	try(crash)
+
+	for _, m := range d.pair {
+		must(t, StartHAProxy(t.Context(), m))
+	}
+	d.run(d.first, "raftvip service track haproxy")
+	try(crash)
+	d.run(d.first, "journalctl -u raftvip --since -1min | grep 'stops answering' && journalctl -u raftvip --since -1min | grep 'answers again'")
 }
 
 // serveRegister runs a store on the first client, and adds it to the machines' files as exec:lab.
