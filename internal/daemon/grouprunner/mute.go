@@ -17,7 +17,7 @@ func (s *Set) mute(t *Runner, instances []state.Instance, ungated map[netip.Addr
 	addresses := s.muted(t, instances, ungated)
 	t.holding.Mute(addresses)
 	wasSilent := t.silent
-	t.silent = len(addresses) > 0 && !t.gate.Valid(boottime.Now())
+	t.silent = len(addresses) > 0 && s.kernel.Fence != nil && !t.gate.Valid(boottime.Now())
 	switch {
 	case t.silent && !wasSilent:
 		s.log.Info("this node stops answering until notify_backup has demoted its failed service", "group", s.Node.GroupName(t.ID))
