@@ -9,6 +9,7 @@ import (
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/node/settings"
+	"github.com/raftvip/raftvip/internal/policy"
 )
 
 // OutwaitsRestart returns a function that reports whether the instances stay during a quick restart of a service, because a move takes longer.
@@ -46,6 +47,20 @@ func (t *Tracker) LostWriters(instances []state.Instance) (all []api.Service) {
 		}
 	}
 	return all
+}
+
+// DatabaseLoops reports whether a known database that the hooks may promote has lately ended soon after its start. Each
+// start can make it a primary again, and the hooks demote it only after the first. The instances must move slowly.
+func (t *Tracker) DatabaseLoops(instances []state.Instance, now time.Time) bool {
+	file, cluster := t.File.Config(), t.Cluster.LastKnownState()
+	names, hasNoRole := Of(instances, file, cluster), OutwaitsRestart(instances, file, cluster)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.ContainsFunc(names, func(name string) bool {
+		s := t.getLocked(name)
+		loops := s.upFor > 0 && s.upFor < NewFor && now.Sub(s.upUntil) < 2*policy.RestartWithin
+		return loops && databaseUnit.MatchString(name) && !hasNoRole(name)
+	})
 }
 
 // wentDown returns when a service that is down has ceased to run, or zero if it was never seen up.

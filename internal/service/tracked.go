@@ -84,6 +84,8 @@ type tracked struct {
 	lastRun time.Duration
 	// upFor is for how long it had been up when it last went down, or zero if it was never seen up.
 	upFor time.Duration
+	// upUntil is when that run ended.
+	upUntil time.Time
 	// released is set once the stop that has removed the marker waits no longer.
 	released bool
 	// shown is the state that follows from the rest. Its State is never api.ServiceNew.
@@ -205,7 +207,7 @@ func (t *tracked) judge(now time.Time) {
 		return
 	}
 	if wasUp {
-		t.upFor = now.Sub(s.Since)
+		t.upFor, t.upUntil = now.Sub(s.Since), now
 	}
 	if s.State != api.ServiceDown {
 		*s = api.Service{Name: s.Name, State: api.ServiceDown, Since: now, Unnoticed: t.stall.stopped.Seconds()}

@@ -20,7 +20,7 @@ func (s *Set) mute(t *Runner, instances []state.Instance, ungated map[netip.Addr
 	t.silent = len(addresses) > 0 && s.kernel.Fence != nil && !t.gate.Valid(boottime.Now())
 	switch {
 	case t.silent && !wasSilent:
-		s.log.Info("this node stops answering until notify_backup has demoted its failed service", "group", s.Node.GroupName(t.ID))
+		s.log.Info("this node stops answering, because its failed service could return as a primary", "group", s.Node.GroupName(t.ID))
 	case wasSilent && !t.silent:
 		s.log.Info("this node answers again for what the provider delivers to it", "group", s.Node.GroupName(t.ID))
 	}
@@ -33,11 +33,15 @@ func (s *Set) muted(t *Runner, instances []state.Instance, ungated map[netip.Add
 		return nil
 	}
 	// The services come first, because the hooks learn of a return before it shows.
-	writers := s.Services.LostWriters(instances)
-	if !mayReturn(writers, time.Now()) && (len(writers) == 0 || !s.Demoting()) {
+	writers, now := s.Services.LostWriters(instances), time.Now()
+	awaitsDemotion := mayReturn(writers, now) || len(writers) > 0 && s.Demoting()
+	if !awaitsDemotion && !s.Services.DatabaseLoops(instances, now) {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(s.Resolver.Listed(t.ID)), func(a vip.Address) bool { return !ungated[a.Addr()] })
+	translated := s.file.Config().Translated(instances) // no packet has these addresses, so a fence would do nothing
+	return slices.DeleteFunc(slices.Clone(s.Resolver.Listed(t.ID)), func(a vip.Address) bool {
+		return !ungated[a.Addr()] || slices.Contains(translated, a.Addr())
+	})
 }
 
 // mayReturn reports whether a service has just failed. One that is being stopped or restarted still serves.

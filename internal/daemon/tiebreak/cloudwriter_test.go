@@ -192,7 +192,9 @@ func TestCloudNodeIsSilentUntilItsCrashedDatabaseIsDemoted(t *testing.T) {
 		silent  [3]bool // before the return, during the hook's second run, and afterwards
 	}{
 		"a database":             {"redis", both, crash, 2 * time.Second, [3]bool{true, true, false}},
-		"a crash loop":           {"redis", both, loop, 2 * time.Second, never},
+		"a backend's crash loop": {"php-fpm", both, loop, 2 * time.Second, never},
+		"a database's loop":      {"redis", both, loop, 2 * time.Second, [3]bool{true, true, true}},
+		"long after that loop":   {"redis", both, loop, time.Minute, never},
 		"beside a proxy":         {"php-fpm", both, besideProxy, 2 * time.Second, never},
 		"a database and a proxy": {"postgresql@15-main", both, besideProxy, 2 * time.Second, [3]bool{true, true, false}},
 		"an old failure":         {"redis", both, beforeAStart, 2 * time.Second, never},
@@ -214,6 +216,23 @@ func TestCloudNodeIsSilentUntilItsCrashedDatabaseIsDemoted(t *testing.T) {
 				}
 				if got != c.silent {
 					p.t.Errorf("the previous owner is silent: %v, want %v", got, c.silent)
+				}
+			})
+		})
+	}
+}
+
+func TestCloudNodeDoesNotFenceATranslatedAddress(t *testing.T) {
+	for way, want := range map[string]bool{"elastic_ip": false, "private_ip": true} {
+		t.Run(way, func(t *testing.T) {
+			withHooks(t, daemontest.File(100, promotes, demotes), func(p cloudPair, _ *promotion) {
+				p.set(state.SetCommand{Cloud: new("aws " + way)})
+				p.track("redis")
+				p.a.Units.Kill("redis")
+				p.a.Units.Fail("redis")
+				time.Sleep(2 * time.Second)
+				if got := p.a.Fences(daemontest.VIP); got != want {
+					p.t.Errorf("the previous owner fences the address, and logs a silence: %v, want %v", got, want)
 				}
 			})
 		})

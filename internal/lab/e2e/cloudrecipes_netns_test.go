@@ -101,6 +101,8 @@ func TestCloudCaseRedisWithDefaultFencing(t *testing.T) {
 	}
 	try("systemctl stop raftvip && sleep 2 && systemctl start raftvip")
 	try(crash)
+	// notify_backup does not run after the second return, so the operator repeats it.
+	try(strings.Replace(crash, "sleep 12", "sleep 1 && ", 1) + crash + " && raftvip hook run")
 
 	for _, m := range d.pair { // many scripts hide a failure
 		d.run(m, "sed -i 's/exit 75/true/' /usr/local/bin/redis-admin")
@@ -122,6 +124,13 @@ func TestCloudCaseRedisWithDefaultFencing(t *testing.T) {
 	d.run(d.first, "raftvip service track haproxy")
 	try(crash)
 	d.run(d.first, "journalctl -u raftvip --since -1min | grep 'stops answering' && journalctl -u raftvip --since -1min | grep 'answers again'")
+
+	// The fences of nft let more pass on a link that forwards, as on a host of containers.
+	for _, m := range d.pair {
+		d.run(m, `sysctl -w net.ipv4.ip_forward=1 && printf 'raft {\n guard nft\n}\n' >>`+ownFile+" && systemctl restart raftvip")
+		d.awaitWhole()
+	}
+	try(crash)
 }
 
 // serveRegister runs a store on the first client, and adds it to the machines' files as exec:lab.
