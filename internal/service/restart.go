@@ -32,9 +32,9 @@ func OutwaitsRestart(instances []state.Instance, file *config.Config, cluster *s
 // databaseUnit matches the services of the usual databases with a primary and replicas.
 var databaseUnit = regexp.MustCompile(`^(postgres(ql)?|mysqld?|mariadb|redis|valkey|keydb)([-_@0-9].*)?$`)
 
-// LostWriters returns the services that the hooks may promote, and whose last failure ended a steady run. The instances
+// LostWriters returns the services that the hooks may promote, and whose steady run has lately ended. The instances
 // must move slowly. Beside a proxy only a known database counts: any other service is likely a web site's backend.
-func (t *Tracker) LostWriters(instances []state.Instance) (all []api.Service) {
+func (t *Tracker) LostWriters(instances []state.Instance, now time.Time) (all []api.Service) {
 	file, cluster := t.File.Config(), t.Cluster.LastKnownState()
 	names, hasNoRole := Of(instances, file, cluster), OutwaitsRestart(instances, file, cluster)
 	hasProxy := slices.ContainsFunc(names, settings.IsProxy)
@@ -42,7 +42,7 @@ func (t *Tracker) LostWriters(instances []state.Instance) (all []api.Service) {
 	defer t.mu.Unlock()
 	for _, name := range names {
 		mayWrite := !hasNoRole(name) && (!hasProxy || databaseUnit.MatchString(name))
-		if s := t.getLocked(name); mayWrite && s.upFor >= NewFor {
+		if s := t.getLocked(name); mayWrite && s.upFor >= NewFor && s.endedLately(now) {
 			all = append(all, s.shown)
 		}
 	}
@@ -58,9 +58,13 @@ func (t *Tracker) DatabaseLoops(instances []state.Instance, now time.Time) bool 
 	defer t.mu.Unlock()
 	return slices.ContainsFunc(names, func(name string) bool {
 		s := t.getLocked(name)
-		loops := s.upFor > 0 && s.upFor < NewFor && now.Sub(s.upUntil) < 2*policy.RestartWithin
-		return loops && databaseUnit.MatchString(name) && !hasNoRole(name)
+		return s.upFor < NewFor && s.endedLately(now) && databaseUnit.MatchString(name) && !hasNoRole(name)
 	})
+}
+
+// endedLately reports whether the last run of a service has ended within the time for a restart and a demotion.
+func (t tracked) endedLately(now time.Time) bool {
+	return t.upFor > 0 && now.Sub(t.upUntil) < 2*policy.RestartWithin
 }
 
 // wentDown returns when a service that is down has ceased to run, or zero if it was never seen up.

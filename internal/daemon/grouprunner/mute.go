@@ -33,7 +33,8 @@ func (s *Set) muted(t *Runner, instances []state.Instance, ungated map[netip.Add
 		return nil
 	}
 	// The services come first, because the hooks learn of a return before it shows.
-	writers, now := s.Services.LostWriters(instances), time.Now()
+	now := time.Now()
+	writers := s.Services.LostWriters(instances, now)
 	awaitsDemotion := mayReturn(writers, now) || len(writers) > 0 && s.Demoting()
 	if !awaitsDemotion && !s.Services.DatabaseLoops(instances, now) {
 		return nil

@@ -176,6 +176,17 @@ func TestCloudNodeIsSilentUntilItsCrashedDatabaseIsDemoted(t *testing.T) {
 		crash(p, service)
 	}
 	besideProxy := func(p cloudPair, service string) { p.track("nginx"); crash(p, service) }
+	afterAnUpgrade := func(p cloudPair, service string) {
+		p.track("nginx")
+		p.track("redis")
+		crash(p, "redis")
+		time.Sleep(time.Second)
+		p.a.Units.Set("redis", true)
+		time.Sleep(time.Minute)
+		p.beginTransfer(p.b)
+		time.Sleep(time.Minute)
+		crash(p, service)
+	}
 	beforeAStart := func(p cloudPair, service string) {
 		crash(p, service)
 		time.Sleep(time.Minute)
@@ -197,6 +208,7 @@ func TestCloudNodeIsSilentUntilItsCrashedDatabaseIsDemoted(t *testing.T) {
 		"long after that loop":   {"redis", both, loop, time.Minute, never},
 		"beside a proxy":         {"php-fpm", both, besideProxy, 2 * time.Second, never},
 		"a database and a proxy": {"postgresql@15-main", both, besideProxy, 2 * time.Second, [3]bool{true, true, false}},
+		"a healthy database":     {"php-fpm", both, afterAnUpgrade, 2 * time.Second, never},
 		"an old failure":         {"redis", both, beforeAStart, 2 * time.Second, never},
 		"a late return":          {"redis", both, crash, 30 * time.Second, never},
 		"a proxy":                {"haproxy", both, crash, 10 * time.Second, never},
