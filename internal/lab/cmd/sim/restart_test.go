@@ -19,20 +19,19 @@ func (w *world) restartRound() {
 	n := w.owner(vips[w.r.IntN(len(vips))])
 	w.step++
 	w.Say("fault %d: %s, %s", w.step, restartInPlace, n.Name)
-	restarted, startTakes := make(chan struct{}), w.upTo(2*inplace.Timeout>>w.r.IntN(6))
+	exited, restarted, startTakes := make(chan struct{}), make(chan struct{}), w.upTo(2*inplace.Timeout>>w.r.IntN(6))
 	n.BeginRestart()
 	go func() {
 		defer close(restarted)
 		if n.AwaitExit() {
 			w.carried++
 		}
+		close(exited)
 		time.Sleep(startTakes)
 		n.start()
 	}()
 	if w.r.IntN(2) == 0 { // the preparation can take seconds
-		for n.Running() {
-			time.Sleep(time.Millisecond)
-		}
+		<-exited
 	}
 	time.Sleep(w.upTo(inplace.Timeout >> w.r.IntN(8)))
 	victim, kinds := w.anyBut(n), []string{"kill -9", "SIGTERM", "power loss", "check in fault"}
