@@ -149,7 +149,7 @@ func Open(p Options) (*Group, error) {
 		wake:     newWakeups(),
 		fence:    f,
 		machine:  newStateMachine(p.First, p.Changed, log),
-		retiming: retiming{notify: p.Retimed, current: p.Heartbeat.Promise(), changed: NewBroadcast()},
+		retiming: retiming{notify: p.Retimed, current: p.Heartbeat.Promise(), length: lease.Length(p.Heartbeat.Counted()), changed: NewBroadcast()},
 		activity: activity{ended: make(chan struct{})},
 	}
 	f.timers = newContactTimers(p.Deadlines, g.wake, p.Vote)

@@ -147,7 +147,7 @@ func (d *Daemon) leaveInPlace(ctx context.Context) error {
 			return err
 		}
 		timeout := d.node.State().Heartbeat
-		facts := inplace.Facts{Busy: d.busy(observed != nil), Members: d.runners.Members(), Promise: timeout.Promise(), Counted: timeout.Counted()}
+		facts := inplace.Facts{Busy: d.busy(observed != nil), Members: d.runners.Members(), Promise: timeout.Promise(), Counted: timeout.Counted(), OthersLead: d.runners.OthersLead()}
 		next, ready, err := p.Step(boottime.Now(), facts)
 		if err != nil {
 			return err

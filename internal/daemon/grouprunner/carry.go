@@ -52,6 +52,11 @@ func (s *Set) Serves() bool {
 	return slices.ContainsFunc(s.owned(), func(t *Runner) bool { return config.HasWork(t.State().Instances) })
 }
 
+// OthersLead reports whether some group has another leader than this node, or none.
+func (s *Set) OthersLead() bool {
+	return slices.ContainsFunc(s.All(), func(t *Runner) bool { return !t.members.group.Status().Leading })
+}
+
 // Members returns the other nodes of the cluster, by name.
 func (s *Set) Members() (all []inplace.Member) {
 	self, owned, reports := s.Node.Self().NodeID, s.owned(), s.Node.Reports()

@@ -39,6 +39,21 @@ func TestRestartOfTheOwnerMovesNothing(t *testing.T) {
 	})
 }
 
+// The peer's group needs a long lease too. Under lan, a lease from the LAN would hide that it has none.
+func TestRestartLetsNoGroupOfThePeerLapse(t *testing.T) {
+	run(t, under("file:///register", twoGroups(150, 100), twoGroups(100, 150)), func(s site) {
+		s.Net.SetUsualWeather(dt.Weather{Lost: 10}) // regular heartbeats are then too rare for a short lease
+		for i := range 12 {
+			m := s.Machines[i%2]
+			s.leave(m)
+			time.Sleep(time.Second)
+			m.Start()
+			time.Sleep(20*time.Second + time.Duration(i)*170*time.Millisecond)
+		}
+		s.wantUntouched(s.Machines...)
+	})
+}
+
 func TestSoleNodeRestartsInPlace(t *testing.T) {
 	run(t, of(file(100)), func(s site) {
 		s.restart(s.owner)

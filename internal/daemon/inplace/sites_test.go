@@ -67,9 +67,9 @@ type builder func(*testing.T, *dt.World)
 
 func of(files ...string) builder { return func(_ *testing.T, w *dt.World) { w.Start(files...) } }
 
-func under(tiebreak string) builder {
+func under(tiebreak string, files ...string) builder {
 	return func(_ *testing.T, w *dt.World) {
-		all := w.Start(file(150), file(100))
+		all := w.Start(files...)
 		dt.Must[api.Tiebreak](all[0], api.PathTiebreakSet, api.TiebreakRequest{Setting: tiebreak})
 	}
 }
@@ -106,8 +106,8 @@ var (
 	sites = map[string]builder{
 		"default pair":     pair,
 		"equal priorities": of(file(100), file(100)),
-		"tiebreak owner":   under("owner"),
-		"register":         under("file:///register"),
+		"tiebreak owner":   under("owner", file(150), file(100)),
+		"register":         under("file:///register", file(150), file(100)),
 		"routed":           hosted,
 		"cloud":            inCloud,
 		"witness":          withWitness,

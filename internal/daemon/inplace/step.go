@@ -15,6 +15,8 @@ const (
 	// Longest limits the preparation. The timeout may first have to fall after an earlier restart, and with several
 	// groups each change takes a whole timeout. Another owner may go first.
 	Longest = 25 * time.Second
+	// othersRenew is the time in which other leaders learn of the long timeout, and renew their leases with it.
+	othersRenew = 500 * time.Millisecond
 	// reportLasts is the age up to which a report shows that a member is well.
 	reportLasts = 3 * time.Second
 )
@@ -42,13 +44,15 @@ type Preparation struct {
 	clearAt time.Duration
 	// announcedAt is when Announces was last set.
 	announcedAt time.Duration
+	// shortAt is when the leaders were last seen to count on less than Timeout.
+	shortAt time.Duration
 	// Announces means that the node's report must say that it restarts, and Raises that it must ask for Timeout.
 	Announces, Raises bool
 }
 
 // Prepare begins a Preparation. version is that of the replicated state.
 func Prepare(now time.Duration, version uint64) Preparation {
-	return Preparation{began: now, version: version, clearAt: now}
+	return Preparation{began: now, version: version, clearAt: now, shortAt: now}
 }
 
 // Facts are the input of Step.
@@ -58,12 +62,17 @@ type Facts struct {
 	Members []Member
 	// Promise is the heartbeat timeout by which the voters promise. Counted is that on which leaders count.
 	Promise, Counted time.Duration
+	// OthersLead means that this node does not lead every group.
+	OthersLead bool
 }
 
 // Step returns the next state, and whether the process may leave its leases now. An error ends the preparation.
 func (p Preparation) Step(now time.Duration, f Facts) (_ Preparation, ready bool, _ error) {
 	if now-p.began > Longest {
 		return p, false, errors.New("the other nodes have not granted a longer lease")
+	}
+	if f.Counted < Timeout {
+		p.shortAt = now
 	}
 	// Two owners that exit together could not elect each other.
 	restarts := func(m Member) bool { return m.Restarts(now) }
@@ -93,7 +102,9 @@ func (p Preparation) Step(now time.Duration, f Facts) (_ Preparation, ready bool
 	p.Announces, p.Raises, p.clearAt = true, true, now
 	// A member gets this node's report in reply to its own, and then delays its stop.
 	uninformed := func(m Member) bool { return m.Reported <= p.announcedAt }
-	return p, f.Counted >= Timeout && !slices.ContainsFunc(f.Members, uninformed), nil
+	// In a pair, the peer cannot renew a lease once this process has gone.
+	allLong := f.Counted >= Timeout && (!f.OthersLead || now-p.shortAt > othersRenew)
+	return p, allLong && !slices.ContainsFunc(f.Members, uninformed), nil
 }
 
 // obstacleOf says why a change of the timeout could not end with this member. It would slow every failover until then.

@@ -43,7 +43,7 @@ func TestPreparation(t *testing.T) {
 					c.member(&m)
 				}
 				var err error
-				if p, ready, err = p.Step(now, Facts{c.facts.Busy, []Member{m}, cmp.Or(c.facts.Promise, short), cmp.Or(c.facts.Counted, short)}); err != nil {
+				if p, ready, err = p.Step(now, Facts{c.facts.Busy, []Member{m}, cmp.Or(c.facts.Promise, short), cmp.Or(c.facts.Counted, short), false}); err != nil {
 					why = err.Error()
 				}
 			}
@@ -51,6 +51,27 @@ func TestPreparation(t *testing.T) {
 				t.Errorf("after %v: error %q, raises %t; want %v, %q and %t", now-began, why, p.Raises, c.after, c.why, c.raises)
 			}
 		})
+	}
+}
+
+func TestPreparationLetsOtherLeadersRenewTheirLeases(t *testing.T) {
+	const began, grows, poll = time.Hour, 6 * time.Second, 100 * time.Millisecond
+	for othersLead, want := range map[bool]time.Duration{false: grows, true: grows + othersRenew} {
+		p, now, ready := Prepare(began, 1), began, false
+		for !ready {
+			now += poll
+			f := Facts{Members: []Member{{Replied: now, Reported: now, Applied: 1}}, Promise: Timeout, OthersLead: othersLead}
+			if now >= began+grows {
+				f.Counted = Timeout
+			}
+			var err error
+			if p, ready, err = p.Step(now, f); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if now-began != want {
+			t.Errorf("other leaders %t: Step is ready after %v, want %v", othersLead, now-began, want)
+		}
 	}
 }
 
