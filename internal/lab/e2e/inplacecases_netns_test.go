@@ -160,6 +160,7 @@ func TestRestartCaseOfAFaultInTheWindow(t *testing.T) {
 			return s.lb2
 		}},
 		"a stop replaces the start": {"/bin/sleep 60", func(s restartSite) *netlab.Machine {
+			s.prints(s.lb1, "systemctl show -P SubState raftvip", "start-pre")
 			s.run(s.lb1, "systemctl stop raftvip && "+hasNothingLeft)
 			return s.lb2
 		}},
@@ -174,6 +175,20 @@ func TestRestartCaseOfAFaultInTheWindow(t *testing.T) {
 			})
 		})
 	}
+}
+
+// systemd runs no cleanup for a start that it has not begun.
+func TestRestartCaseOfAStopBeforeTheStart(t *testing.T) {
+	s := newDefaultRestartSite(t)
+	s.servesThrough("the stop", 6500*time.Millisecond, func() {
+		must(t, s.lb1.WriteFile("/run/systemd/system/raftvip-scripts.service.d/slow.conf", "[Service]\nExecStartPre=/bin/sleep 60\n", 0o644))
+		s.beginSlowRestart("/bin/true")
+		s.prints(s.lb1, "systemctl show -P SubState raftvip-scripts", "start-pre")
+		s.run(s.lb1, "systemctl stop raftvip")
+		time.Sleep(2 * inplace.Timeout)
+		s.awaitPageFrom(s.lb2)
+		s.run(s.lb1, "raftvip cleanup && "+hasNothingLeft)
+	})
 }
 
 // The check needs longer than the lease for its first result, and lb1 ranks lower without it.
