@@ -62,7 +62,7 @@ func assemble(ctx context.Context, o options, k kernel, suites []suite, work str
 	}
 	fmt.Fprintf(os.Stderr, "building the tests for %s ...\n", k.arch)
 	built := filepath.Join(o.dir, "tests-"+k.arch) // kept, so that go links only what has changed
-	files := []string{}
+	files, hasSystem := []string{}, false
 	for _, s := range suites {
 		programs, err := build(ctx, s, k.arch, built)
 		if err != nil {
@@ -74,10 +74,13 @@ func assemble(ctx context.Context, o options, k kernel, suites []suite, work str
 		}
 		enter := ""
 		if s.needs == machines {
+			enter = "in_debian"
+		}
+		if s.needs == machines && !hasSystem { // all such suites are in one package, and share it
 			if err := addSystem(ctx, o, k, s, built, work); err != nil {
 				return err
 			}
-			enter = "in_debian"
+			hasSystem = true
 		}
 		script = fmt.Appendf(script, "suite %s /%s '%s' %s\n", s.name, programs[0], s.run, enter)
 	}
