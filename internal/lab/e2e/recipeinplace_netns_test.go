@@ -48,6 +48,9 @@ func TestRecipeRestartWithoutAMove(t *testing.T) {
 						must(t, d.cloud.Equip(m, binary(t)))
 					}
 					s.run(m, "cat >>"+ownFile+" <<'END'\n"+hooks+"END")
+					if tc.inCloud { // Equip has replaced the package's file
+						s.run(m, `printf 'raft {\n}\n' >>`+ownFile)
+					}
 					if tc.byHand {
 						s.run(m, "sed -i '/^raft {/a hook_wait 1' "+ownFile)
 					}

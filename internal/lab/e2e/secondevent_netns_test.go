@@ -19,11 +19,11 @@ func TestRecipeSecondEventDuringARestart(t *testing.T) {
 			binary(t)
 			t.Parallel()
 			d := newDay(t, server, byRaftvip)
+			d.restartBesideOwnClient() // first, because a connection that a later event cuts would hold up this drain
 			for _, second := range []*dayEvent{losePower, stopService} {
 				d.duringRestart(second.name+" on the peer", func() error { return second.do(d, d.second) })
 			}
 			d.stopDaemon()
-			d.restartBesideOwnClient()
 			d.interruptWithEditedFile("stop", `sed -i 's/\b80\b/81/' `)
 			d.interruptWithEditedFile("restart", "echo broken >>")
 		})

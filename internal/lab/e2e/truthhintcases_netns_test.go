@@ -78,7 +78,7 @@ func hintEvents() []recipeEvent {
 				s.status.leaveOut(s.second)
 				must(s.t, s.second.LosePower())
 			}),
-			state("the owner's hook fails too", "can interrupt clients now", func(s *site) {
+			state("the owner's hook fails too", "run there: raftvip hook run", func(s *site) {
 				s.run(s.first, "touch /run/fail")
 				s.editHook(s.first)
 			}),
