@@ -91,6 +91,7 @@ func (s restartSite) wantRestartsInHistory(n int) {
 		s.t.Errorf("want %d restarts and nothing else since the first:\n%s", n, s.run(s.lb2, "raftvip history"))
 	}
 	for _, m := range s.machines {
+		s.run(m, "raftvip status --wait 5s") // a new process tests the tie-breaker first
 		if status := s.tells(m, "raftvip status"); !strings.HasPrefix(status, "healthy") || strings.Contains(status, "pause") {
 			s.t.Errorf("%s is not healthy, or reports a pause", m.Name)
 		}
