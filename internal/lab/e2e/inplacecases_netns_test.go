@@ -277,12 +277,7 @@ func TestRestartCaseOfHostedServers(t *testing.T) {
 			s.migrateToRouted()
 			s.forgetHooks()
 			s.provider.slowDown(slowMode{takes: 20 * time.Second, moves: 1, reads: 100})
-			page := openClient{"new requests", func() error {
-				if got := s.servedBy(); got != s.lb1.Name {
-					return fmt.Errorf("%s serves", got)
-				}
-				return nil
-			}, 50 * time.Millisecond}
+			page := pageClient(dialer{from: s.client, to: s.failover, port: web{}.port()}, s.lb1, 50*time.Millisecond)
 			s.inPlace("the restarts", []openClient{page}, func() {
 				for range 3 {
 					s.run(s.lb1, restartRaftvip)

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/net/websocket"
 
+	"github.com/raftvip/raftvip/internal/sys/boottime"
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -32,6 +33,9 @@ type openClient struct {
 // noticedWait is shorter than TCP's retransmission of a SYN, and than any VRRP failover.
 const noticedWait = 500 * time.Millisecond
 
+// qdiscMoment is how far the start of a handshake may be from the news of a qdisc that has cost it a packet.
+const qdiscMoment = 10 * time.Millisecond
+
 // undisturbed fails the test if a step of a client fails or waits during an event.
 func (f *fleet) undisturbed(what string, clients []openClient, event func()) {
 	f.t.Helper()
@@ -40,13 +44,21 @@ func (f *fleet) undisturbed(what string, clients []openClient, event func()) {
 	}
 	control := netlab.StartControl(0)
 	defer control.Stop()
+	qdiscs, unwatch := f.watchQdiscs()
+	defer unwatch()
 	ctx, stop := context.WithCancel(f.ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
 	for _, c := range clients {
 		running.Go(func() {
-			steps, longest, err := c.repeat(ctx)
+			steps, longest, err := c.repeat(ctx, func(began time.Time, err error) bool {
+				excused := qdiscs.explain(began, err, qdiscMoment+4*control.Within(boottime.Now()-time.Since(began), boottime.Now()))
+				if excused {
+					f.t.Logf("%s during %s: excused, because a qdisc changed at that moment: %v", c.name, what, err)
+				}
+				return excused
+			})
 			f.t.Logf("%s during %s: %d steps, the longest of %v", c.name, what, steps, longest)
 			if err != nil || longest > noticedWait+4*control.Max() {
 				f.t.Errorf("%s during %s: the longest step took %v, and the error is %v; want no wait and no error", c.name, what, longest, err)
@@ -56,15 +68,19 @@ func (f *fleet) undisturbed(what string, clients []openClient, event func()) {
 	event()
 }
 
-// repeat makes steps until one fails, or until one has begun after the end of ctx.
-func (c openClient) repeat(ctx context.Context) (steps int, longest time.Duration, err error) {
-	for last := false; !last && err == nil; steps++ {
+// repeat makes steps until one fails, or until one has begun after the end of ctx. One step may be excused, and is made again.
+func (c openClient) repeat(ctx context.Context, excused func(began time.Time, err error) bool) (steps int, longest time.Duration, err error) {
+	for last, repeated := false, false; !last && err == nil; steps++ {
 		if c.every == 0 {
 			<-ctx.Done()
 		}
 		last = wait.Sleep(ctx, c.every) != nil
 		began := time.Now()
 		err = c.step()
+		if err != nil && !repeated && excused(began, err) {
+			began, repeated = time.Now(), true
+			err = c.step()
+		}
 		longest = max(longest, time.Since(began))
 	}
 	return steps, longest, err
@@ -142,18 +158,24 @@ func (f *fleet) webClients(vip netip.Addr, of *netlab.Machine) []openClient {
 			return errors.Join(err, unread, unsent)
 		}
 	}
-	page := func() error {
-		if got, err := getPage(via, "/"); got != of.Name {
-			return fmt.Errorf("got %q, want the page of %s: %v", got, of.Name, err)
-		}
-		return nil
-	}
 	const every = 20 * time.Millisecond
 	return []openClient{
 		{fmt.Sprint("a download from ", vip), stream("GET /stream HTTP/1.1\r\n", nil, streamChunk), every},
 		{fmt.Sprint("an upload to ", vip), stream("PUT /stream HTTP/1.1\r\nContent-Length: 1000000000000\r\n", make([]byte, streamChunk), 1), every},
-		{fmt.Sprint("new requests to ", vip), page, every},
+		pageClient(via, of, every),
 	}
+}
+
+// pageClient connects anew for each page, and wants that of a machine.
+func pageClient(via dialer, of *netlab.Machine, every time.Duration) openClient {
+	page := func() error {
+		got, err := getPage(via, "/")
+		if err == nil && got != of.Name {
+			return fmt.Errorf("got %q, want the page of %s", got, of.Name)
+		}
+		return err
+	}
+	return openClient{fmt.Sprint("new requests to ", via.to), page, every}
 }
 
 // sqlClients starts the database, and returns a busy and an idle session of psql, each within a transaction.

@@ -301,12 +301,7 @@ func TestMigrationCaseInPlaceAtASlowProvider(t *testing.T) {
 			s.startKeepalivedWith("eth0", s.servers, lines)
 			s.forgetHooks()
 			s.provider.slowDown(slowMode{takes: 20 * time.Second, moves: 1, reads: 100})
-			page := openClient{"new requests", func() error {
-				if got := s.servedBy(); got != s.lb1.Name {
-					return fmt.Errorf("%s serves", got)
-				}
-				return nil
-			}, 50 * time.Millisecond}
+			page := pageClient(dialer{from: s.client, to: s.failover, port: web{}.port()}, s.lb1, 50*time.Millisecond)
 			s.inPlace("the migration", []openClient{page}, s.migrateToRouted)
 			s.inPlace("the way back", []openClient{page}, func() {
 				s.tells(s.lb2, "raftvip migrate --undo")
