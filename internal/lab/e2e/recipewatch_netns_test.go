@@ -73,7 +73,8 @@ func (s *site) runEvent(e recipeEvent, baseline map[string]observation) {
 			step = step.noWorseThan(theirs)
 		}
 		if err := seen.judge(step); err != nil {
-			s.t.Errorf("%s: %v", step.name, err)
+			s.t.Errorf("%s: %v; the machine's longest stall was %v", step.name, err, seen.stall)
+			s.logJournals() // a later reboot would lose them
 		}
 		if s.recipe.pastesHints {
 			s.pasteHints()
