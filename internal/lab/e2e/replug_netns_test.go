@@ -17,7 +17,10 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-const echoPort = 7
+const (
+	echoPort        = 7
+	switchedTimeout = 300 * time.Millisecond
+)
 
 // A switchedPair has the default timeout, and an echo server on each node.
 type switchedPair struct{ *testPair }
@@ -27,10 +30,19 @@ type cabling struct{ twoCards, tracked bool }
 
 func (c cabling) String() string { return fmt.Sprintf("twoCards=%v,tracked=%v", c.twoCards, c.tracked) }
 
+// leastControl is the lowest cost of a cable that counts for the previous release. With the heartbeats on their own card, that release
+// notices an untracked link by a poll, after 0 to 1 s. Its best trial is thus chance, and this build always waits one timeout.
+func (c cabling) leastControl() time.Duration {
+	if c.twoCards && !c.tracked {
+		return switchedTimeout
+	}
+	return 0
+}
+
 var cablings = []cabling{{false, false}, {false, true}, {true, false}, {true, true}}
 
 func newSwitchedPair(t *testing.T, c cabling, by manager) switchedPair {
-	p := switchedPair{newPair(t, pairSetup{gateway: true, cable: c.twoCards, serial: true, timeout: 300 * time.Millisecond})}
+	p := switchedPair{newPair(t, pairSetup{gateway: true, cable: c.twoCards, serial: true, timeout: switchedTimeout})}
 	advertised := map[bool]netlab.Network{false: netlab.Front, true: netlab.Peer}[c.twoCards]
 	for _, n := range p.Nodes {
 		if by == byPrevious {
@@ -147,7 +159,7 @@ func TestCardsConnectionOutlastsTheSwitchAndACableCostsNoMore(t *testing.T) {
 				control := netlab.StartControl(0)
 				defer control.Stop()
 				if cost := p.cableCosts(); by == byPrevious {
-					before = cost
+					before = max(cost, c.leastControl())
 				} else {
 					within(t, "the cable", cost, before+150*time.Millisecond, control.Max())
 				}
