@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"time"
 
@@ -66,11 +67,13 @@ func runDaemon(g *globals, o runOptions) error {
 	if err := sched.Apply(urgent); err != nil {
 		log.Warn("cannot set scheduling priority or lock memory", "error", err)
 	}
-	heap.Limit()
+	var background sync.WaitGroup
+	defer background.Wait()
 	reportAborts(logStream(), inJournal())
 	// Signals count from now on: a SIGTERM during start must not leave anything.
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
+	background.Go(func() { heap.Limit(ctx) })
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2, signalJSON)
 	defer signal.Stop(hup)

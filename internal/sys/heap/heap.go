@@ -1,39 +1,42 @@
-// Package heap limits the garbage that a large heap keeps between two collections.
+// Package heap limits the garbage that a large heap keeps at rest.
+//
+// It leaves GOGC alone. A lower value would make a takeover of many groups collect several times, at real-time priority.
 package heap
 
 import (
+	"context"
 	"os"
 	"runtime"
-	"runtime/debug"
 	"runtime/metrics"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
-	// room is the garbage that any heap may collect. A small site thus keeps Go's default, and its failover rarely meets a collection.
+	// interval is much longer than a takeover, so that the two rarely meet.
+	interval = 5 * time.Second
+	// room is the garbage that any heap may keep. Go collects a small site's heap before it has that much.
 	room = 3 << 20
-	// Go's default lets a heap double. Below leastPercent, collections would slow down the takeover of a large site.
-	defaultPercent, leastPercent = 100, 35
+	// A large heap may keep one part in share, so that the work for each allocated byte has a bound.
+	share = 4
 )
 
-// percentFor returns the value of GOGC for that many bytes of live heap.
-func percentFor(live uint64) int {
-	return int(min(max(100*room/max(live, 1), leastPercent), defaultPercent))
+// due reports whether a heap with that many live and allocated bytes is worth a collection.
+func due(live, allocated uint64) bool {
+	return allocated > live+max(room, live/share)
 }
 
-// Limit adapts GOGC after each collection, unless the environment sets it. A process calls it once.
-func Limit() {
-	if os.Getenv("GOGC") == "" {
-		adapt(defaultPercent)
+// Limit collects garbage until ctx ends, unless the environment sets GOGC.
+func Limit(ctx context.Context) {
+	if os.Getenv("GOGC") != "" {
+		return
 	}
-}
-
-// adapt calls itself after the next collection. before is the last value that it has set.
-func adapt(before int) {
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(live)
-	percent := percentFor(live[0].Value.Uint64())
-	if percent != before { // setting it stops the world
-		debug.SetGCPercent(percent)
+	sizes := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}}
+	for wait.Sleep(ctx, wait.UntilAligned(interval)) == nil {
+		metrics.Read(sizes)
+		if due(sizes[0].Value.Uint64(), sizes[1].Value.Uint64()) {
+			runtime.GC()
+		}
 	}
-	runtime.AddCleanup(new(*byte), adapt, percent)
 }
