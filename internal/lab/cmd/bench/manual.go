@@ -77,7 +77,9 @@ func (b *bench) manualSteps() (out []step, err error) {
 		}
 	}
 
-	out = append(out, b.ownersStep(three, defaultHeartbeat, 64, max(1, b.n/4)))
+	for _, p := range b.builds(0) {
+		out = append(out, b.ownersStep(p, defaultHeartbeat, 64, b.n))
+	}
 	out = append(out, b.siteSteps()...)
 	out = append(out, b.commandSteps()...)
 	out = append(out, b.connectionSteps()...)

@@ -108,6 +108,7 @@ func (r *report) renewedHeadline(old string) *grid {
 func (r *report) dropOlder() {
 	isOlder := func(product string) bool { return strings.HasPrefix(product, olderPrefix) }
 	r.Costs = slices.DeleteFunc(r.Costs, func(c cost) bool { return isOlder(c.Product) })
+	r.Owners = slices.DeleteFunc(r.Owners, func(o owners) bool { return isOlder(o.Product) })
 	r.Tables = slices.DeleteFunc(r.Tables, func(t tablesRun) bool { return isOlder(t.Product) })
 	r.Interfaces = slices.DeleteFunc(r.Interfaces, func(f interfaceFigure) bool { return isOlder(f.Product) })
 	isOlderEvent := func(e *serviceEvent) bool { return isOlder(e.Product) }
