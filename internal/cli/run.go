@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"sync"
 	"syscall"
 	"time"
 
@@ -19,7 +18,6 @@ import (
 	"github.com/raftvip/raftvip/internal/daemon/inplace"
 	"github.com/raftvip/raftvip/internal/server/audit"
 	"github.com/raftvip/raftvip/internal/sys/atomicfile"
-	"github.com/raftvip/raftvip/internal/sys/heap"
 	"github.com/raftvip/raftvip/internal/sys/sched"
 	"github.com/raftvip/raftvip/internal/sys/systemd"
 )
@@ -67,13 +65,10 @@ func runDaemon(g *globals, o runOptions) error {
 	if err := sched.Apply(urgent); err != nil {
 		log.Warn("cannot set scheduling priority or lock memory", "error", err)
 	}
-	var background sync.WaitGroup
-	defer background.Wait()
 	reportAborts(logStream(), inJournal())
 	// Signals count from now on: a SIGTERM during start must not leave anything.
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	background.Go(func() { heap.Limit(ctx) })
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2, signalJSON)
 	defer signal.Stop(hup)
