@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -230,4 +231,28 @@ func TestWatchdogDuringHandover(t *testing.T) {
 			t.Errorf("a hung handover fed the watchdog %d times, and returned %v", beats.Load(), err)
 		}
 	})
+}
+
+// A slowConsent takes as long as hundreds of virtual routers do to start or stop.
+type slowConsent struct {
+	Consent
+	follow func()
+}
+
+func (c slowConsent) Follow(*state.State, bool) { c.follow() }
+
+func TestSlowIterationEndsOnlyALeaseThatWasNotRenewed(t *testing.T) {
+	for _, renewed := range []bool{true, false} {
+		r := newLeaseRig(t)
+		r.standing.LeaseUntil = r.now + 300*time.Millisecond
+		r.o.cfg.Consent = slowConsent{r.o.cfg.Consent, sync.OnceFunc(func() {
+			if r.now += 400 * time.Millisecond; renewed {
+				r.standing.LeaseUntil = r.now + 300*time.Millisecond
+			}
+		})}
+		checkedStep(t, r.o)
+		if _, open := r.o.cfg.Gate.Term(); open != renewed || r.o.lapse.active() == renewed {
+			t.Errorf("renewed %v: gate open %v, lapse %+v", renewed, open, r.o.lapse)
+		}
+	}
 }

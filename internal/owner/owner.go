@@ -112,7 +112,9 @@ func (o *Owner) Run(ctx context.Context) error {
 	o.startedAt = o.cfg.Now()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	var stint wait.Stint
 	for {
+		stint.Begin()
 		changed := o.cfg.Members.Changed()
 		here := o.cfg.Group.Changed()
 		kept := o.cfg.Keeper.Changed()
@@ -122,6 +124,7 @@ func (o *Owner) Run(ctx context.Context) error {
 			next = wait.UntilAligned(pollInterval)
 		}
 		timer.Reset(next)
+		stint.GiveWay()
 		for waiting := true; waiting; {
 			waiting = false
 			select {

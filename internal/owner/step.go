@@ -30,6 +30,9 @@ func (it *iteration) handsOver() bool { return it.handover && it.standing.LeaseU
 func (o *Owner) step(ctx context.Context) time.Duration {
 	o.cfg.Beat()
 	it := o.read()
+	if o.outlivedLease(&it) {
+		it = o.read()
+	}
 	o.followStanding(&it)
 	o.planHandover(&it)
 	role, why := decide(it.ownInputs)
@@ -80,6 +83,12 @@ func (o *Owner) read() iteration {
 	o.noteLeaders()
 	in := ownInputs{standing: standing, now: o.cfg.Now(), founded: s.Founded(), was: o.state}
 	return iteration{ownInputs: in, cluster: s, placed: placed, next: next}
+}
+
+// outlivedLease reports whether the lease of an owner's iteration has ended only because it was read long ago, and a newer one runs.
+// Starting or stopping hundreds of virtual routers takes longer than a lease lasts.
+func (o *Owner) outlivedLease(it *iteration) bool {
+	return o.state == owning && it.standing.LeaseUntil <= it.now && o.standing().LeaseUntil > it.now
 }
 
 // followStanding applies what has happened to the lease and the leadership since the last iteration.
