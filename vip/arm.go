@@ -109,8 +109,11 @@ func (k *Keeper) arm(jobs []*job, now time.Duration) (armed []*job) {
 			before         []netip.Addr // entries for a link that has since been re-created
 		)
 		for _, j := range jobs {
+			if j.e.h != h {
+				continue
+			}
 			have := k.loop.armed[j.e.addr()]
-			if j.e.h != h || have.covers(j.e.ip(), j.target.link) {
+			if have.covers(j.e.ip(), j.target.link) {
 				continue
 			}
 			as := guardAddr(j.e.ip(), j.target.link)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"slices"
 )
 
 // This file passes addresses between another program and the Keeper, while they stay in the kernel.
@@ -28,18 +27,17 @@ func (k *Keeper) Inherit(addrs []Address) {
 
 // markInherited marks the inherited copies in the mirror, and forgets those that are gone. It is called with mu held.
 func (k *Keeper) markInherited() {
+	copies := make(map[*mirrorLink][]netip.Prefix)
 	for addr, c := range k.inherited {
 		l := k.mirror.link(c.link)
 		if l == nil || !k.mirror.has(l.Index, c.prefix) {
 			delete(k.inherited, addr)
 			continue
 		}
-		for _, a := range slices.Clone(l.addrs[c.prefix.Addr()]) {
-			if a.Prefix == c.prefix && a.Protocol != AddrProtocol {
-				a.Protocol = AddrProtocol
-				k.mirror.add(l.Index, a)
-			}
-		}
+		copies[l] = append(copies[l], c.prefix)
+	}
+	for l, prefixes := range copies {
+		k.mirror.mark(l, prefixes)
 	}
 }
 

@@ -169,6 +169,23 @@ func (m *mirror) remove(link int, p netip.Prefix) {
 	}
 }
 
+// mark makes addresses of a link ours. It reads the link's other addresses once, because thousands may be marked.
+func (m *mirror) mark(l *mirrorLink, prefixes []netip.Prefix) {
+	marked := make(map[netip.Prefix]bool)
+	for _, p := range prefixes {
+		for i, a := range l.addrs[p.Addr()] {
+			if a.Prefix == p && a.Protocol != AddrProtocol {
+				l.addrs[p.Addr()][i].Protocol, marked[p] = AddrProtocol, true
+				m.dropForeign(p.Addr())
+			}
+		}
+	}
+	if len(marked) > 0 {
+		l.others = slices.DeleteFunc(l.others, func(a KernelAddress) bool { return marked[a.Prefix] })
+		l.version = versions.Add(1)
+	}
+}
+
 func (m *mirror) dropForeign(ip netip.Addr) {
 	if m.foreign[ip]--; m.foreign[ip] == 0 {
 		delete(m.foreign, ip)

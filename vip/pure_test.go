@@ -98,6 +98,7 @@ func TestAddressKeepsItsInterfaceWhenResolutionIsAmbiguous(t *testing.T) {
 		{name: "named, without a length, on another network", dev: "eth0", prefix: "10.1.2.3/32", links: []Link{other, mgmt}, err: "eth0 has no address in 10.1.2.0/24, but eth1 does"},
 		{name: "named, own address lost", was: Placement{Link: "eth0"}, dev: "eth0", links: []Link{bare, mgmt}, want: "eth0", warning: "eth0 has no address in 10.1.2.0/24, but eth1 does; the address stays"},
 		{name: "named, in no subnet of the machine", dev: "eth0", prefix: "198.51.100.5/24", links: []Link{eth0, mgmt}, want: "eth0"},
+		{name: "named, right behind many others", dev: "eth0", links: []Link{on("eth0", append(slices.Repeat([]string{"198.51.100.1/32"}, 20), "10.1.2.9/24")...), mgmt}, want: "eth0"},
 		{name: "named, both are right", dev: "eth0", links: []Link{eth0, mgmt}, want: "eth0"},
 		{name: "named, single own address in the subnet as written", dev: "eth0", links: []Link{on("eth0", "10.1.2.9/32"), mgmt}, want: "eth0"},
 		{name: "named, the other is down", dev: "eth0", links: []Link{bare, without(mgmt, func(l *Link) { l.Up = false })}, want: "eth0"},

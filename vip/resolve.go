@@ -135,19 +135,24 @@ func betterThan(named Link, prefix netip.Prefix, links []Link) string {
 		return "" // there are no neighbours, or every link has them
 	}
 	a := Address{Prefix: prefix}
-	for _, k := range named.Addresses {
-		if k.Protocol != AddrProtocol && a.coverBy(k) != uncovered {
-			return ""
-		}
+	coversIt := func(k KernelAddress) bool { return k.Protocol != AddrProtocol && a.coverBy(k) != uncovered }
+	// The first addresses usually decide. Thousands of keepalived's may follow, so those are read only if another link competes.
+	const first = 8
+	if slices.ContainsFunc(named.Addresses[:min(first, len(named.Addresses))], coversIt) {
+		return ""
 	}
 	for _, l := range links {
 		if l.Name == named.Name || !l.Up || l.Port || !l.announceable() {
 			continue
 		}
 		for _, k := range l.Addresses {
-			if k.Protocol != AddrProtocol && k.Prefix.Addr() != addr && covers(k, addr) {
-				return fmt.Sprintf("%s has no address in %s, but %s does", named.Name, k.Subnet, l.Name)
+			if k.Protocol == AddrProtocol || !covers(k, addr) || k.Prefix.Addr() == addr {
+				continue
 			}
+			if slices.ContainsFunc(named.Addresses, coversIt) {
+				return ""
+			}
+			return fmt.Sprintf("%s has no address in %s, but %s does", named.Name, k.Subnet, l.Name)
 		}
 	}
 	return ""

@@ -31,8 +31,8 @@ func (j *judge) locate(p *api.Problem, ip netip.Addr, link string) {
 // failingIn names the checks of a group's instances that fail on a node, and should not.
 func (j *judge) failingIn(g api.Group, node string) (names []string) {
 	for _, in := range j.member(node).Checks {
-		if includes(g, in.Name) {
-			names = append(names, failing(in)...)
+		if fails := failing(in); len(fails) > 0 && includes(g, in.Name) {
+			names = append(names, fails...)
 		}
 	}
 	return names

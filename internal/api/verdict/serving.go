@@ -19,15 +19,19 @@ type holding struct {
 
 func (j *judge) holdings() (all []holding) {
 	for _, g := range j.Groups {
+		holders := make(map[string]string)
 		for _, a := range g.Addresses {
-			all = append(all, holding{a, g.Name, j.holderOf(a.Instance, g)})
+			if _, known := holders[a.Instance]; !known {
+				holders[a.Instance] = j.holderOf(a.Instance, g)
+			}
+			all = append(all, holding{a, g.Name, holders[a.Instance]})
 		}
 	}
 	for _, v := range j.VRRP {
 		for _, a := range v.Addresses {
-			h := holding{Address: a, machine: j.otherMaster(a.Instance)}
-			if v.Up {
-				h.machine = j.Node.Name
+			h := holding{Address: a, machine: j.Node.Name}
+			if !v.Up {
+				h.machine = j.otherMaster(a.Instance)
 			}
 			all = append(all, h)
 		}

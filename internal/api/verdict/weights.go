@@ -35,9 +35,12 @@ type weighted struct {
 }
 
 func (j *judge) rankOf(g api.Group, node string) rank {
-	r := rank{node: node}
+	r, listed := rank{node: node}, make(map[string]bool)
+	for i := range g.Addresses {
+		listed[g.Addresses[i].Instance] = true
+	}
 	for _, in := range j.member(node).Checks {
-		if !includes(g, in.Name) {
+		if !listed[in.Name] && !includes(g, in.Name) {
 			continue
 		}
 		r.priority, r.effective = r.priority+in.Healthy(), r.effective+in.Effective

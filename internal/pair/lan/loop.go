@@ -266,7 +266,7 @@ func (l *loop) reportUnreached(it iteration, g watched) {
 }
 
 func (l *loop) listenForProbes(it iteration, g watched) {
-	for _, t := range g.targets {
+	for _, t := range perLink(g.targets) {
 		if slices.Contains(it.links, t.Link) {
 			_, err := l.wire.listen(t.Link, Tap)
 			l.debug("cannot listen for probes", err)
