@@ -116,7 +116,7 @@ func (k *Keeper) announceTimes(e *entry, n int) {
 func (k *Keeper) sendDue(freshOnly bool, seq uint64) (stale bool) {
 	q := k.loop.queue
 	for {
-		if k.seq.Load() != seq {
+		if k.interrupted(seq) {
 			return true
 		}
 		now := k.now()

@@ -29,7 +29,7 @@ func (k *Keeper) removeAll(jobs []*job, seq uint64) (stale bool) {
 	}
 	k.mu.Unlock()
 	for size := newBatchSize(deleteBatch); len(changes) > 0; {
-		if k.seq.Load() != seq {
+		if k.interrupted(seq) {
 			return true
 		}
 		n := size.of(len(changes))
@@ -186,7 +186,7 @@ func (k *Keeper) addGuarded(jobs []*job, start time.Duration, seq uint64) (stale
 	changes := make([]Change, 0, len(jobs))
 	for size := newBatchSize(addBatch); len(jobs) > 0; {
 		n := size.of(len(jobs))
-		if k.seq.Load() != seq {
+		if k.interrupted(seq) {
 			return true
 		}
 		began := k.now()
@@ -366,7 +366,7 @@ func (k *Keeper) refreshLifetimes(seq uint64) (stale bool) {
 	var changes []Change
 	for size := newBatchSize(addBatch); len(jobs) > 0; {
 		n := size.of(len(jobs))
-		if k.seq.Load() != seq {
+		if k.interrupted(seq) {
 			again(jobs, now) // refresh the rest in the next pass
 			return true
 		}

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 const (
@@ -22,6 +24,7 @@ const (
 
 // loopState belongs to the Run goroutine.
 type loopState struct {
+	stint      wait.Stint
 	queue      *burstQueue[*entry]
 	armed      map[netip.Addr]arming
 	armRetry   time.Duration
@@ -52,6 +55,8 @@ func (k *Keeper) pass() (next time.Duration) {
 	if k.hasBequeathed() {
 		return never
 	}
+	k.loop.stint.Begin()
+	defer k.loop.stint.GiveWay()
 	now := k.now()
 	if wait := k.ensureMirror(); wait > 0 {
 		return now + wait
@@ -118,6 +123,12 @@ func (k *Keeper) pass() (next time.Duration) {
 		next = min(next, at)
 	}
 	return next
+}
+
+// interrupted is called before each batch or frame. It reports whether Set was called since seq.
+func (k *Keeper) interrupted(seq uint64) bool {
+	k.loop.stint.GiveWay()
+	return k.seq.Load() != seq
 }
 
 // ensureMirror reads the kernel's state if the mirror is missing or out of date. It returns how

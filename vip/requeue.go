@@ -38,7 +38,7 @@ func (k *Keeper) requeueAll(jobs []*job, seq uint64) (stale bool) {
 	defer func() { k.setErr("address journal", k.cfg.Journal.remove(gone)) }()
 	for len(jobs) > 0 {
 		n := min(len(jobs), requeueBatch)
-		if k.seq.Load() != seq {
+		if k.interrupted(seq) {
 			return true
 		}
 		part := permitted(jobs[:n], k.now())

@@ -12,6 +12,7 @@ import (
 
 	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // maxBody bounds a request or answer in bytes.
@@ -102,7 +103,10 @@ func register[In, Out any](mux *http.ServeMux, path string, strict bool, f func(
 			Answer(w, nil, state.Refuse(state.CodeBadRequest, "", "cannot read the request: %s", err))
 			return
 		}
+		var stint wait.Stint
+		stint.Begin()
 		out, err := f(r.Context(), in)
+		stint.GiveWay() // the status of a large site takes as long to encode as to gather
 		Answer(w, out, err)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/raftvip/raftvip/internal/node/configfile"
 	"github.com/raftvip/raftvip/internal/server/preflight"
 	"github.com/raftvip/raftvip/internal/transport/pki"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // A reloadPlan is what a reload would do. Making one changes nothing.
@@ -28,6 +29,8 @@ type reloadPlan struct {
 	doubt string
 	// idle names the parts of the file that will have no effect for now.
 	idle []string
+	// stint separates the steps, each of which reads thousands of addresses on a large site.
+	stint wait.Stint
 }
 
 // Reload reads the file again, and applies all of it or nothing. Cluster-wide settings apply when
@@ -65,6 +68,7 @@ func (d *Daemon) Reload(ctx context.Context, in api.ReloadRequest) (api.ReloadRe
 
 // reloaded logs and describes a plan that is in force.
 func (d *Daemon) reloaded(plan *reloadPlan) api.ReloadResult {
+	plan.stint.GiveWay()
 	result, _ := d.resultOf(plan, nil)
 	d.log.Info("reloaded", "file", plan.Path, "changes", strings.Join(result.Here, "; "), "cluster_changes", strings.Join(result.Changes, "; "))
 	for _, w := range slices.Concat(d.delays(plan), plan.Pending.Lines()) { // an operator who sent SIGHUP sees only the log
@@ -76,6 +80,7 @@ func (d *Daemon) reloaded(plan *reloadPlan) api.ReloadResult {
 // planHere reads the file and runs the checks that need no leader. The plan is never nil.
 func (d *Daemon) planHere(ctx context.Context, in api.ReloadRequest) (p *reloadPlan, err error) {
 	p = &reloadPlan{before: d.file.Config(), force: in.Force}
+	p.stint.Begin()
 	if p.Reading, err = d.read(in.Stage); err != nil {
 		return p, err
 	}
@@ -93,6 +98,7 @@ func (d *Daemon) planHere(ctx context.Context, in api.ReloadRequest) (p *reloadP
 	if p.shared && p.doubt == "" {
 		p.idle = append(d.server.Transfers.PinWarnings(ctx, p.Config), unattached(d.node.LastKnownState(), p.Config)...)
 	}
+	p.stint.GiveWay()
 	if err := d.server.Addresses.RefuseUnfit(p.Config, in.Force); err != nil || d.node == nil {
 		return p, err
 	}
@@ -119,6 +125,8 @@ func (d *Daemon) planInCluster(ctx context.Context, p *reloadPlan, dryRun bool) 
 	if !p.shared {
 		return nil
 	}
+	p.stint.GiveWay()
+	defer p.stint.GiveWay()
 	s := d.node.LastKnownState()
 	request, err := d.file.Request(s, p.Config, p.force)
 	if request == nil || err != nil {

@@ -131,10 +131,13 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 	notifiers.Go(func() { h.mailer.run(final) })
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	var stint wait.Stint
 	for ctx.Err() == nil && !h.relieved.Load() {
+		stint.Begin()
 		file := h.File()
 		h.followPipes(final, file)
 		h.notifyChanges(ctx, ordinary, final, file)
+		stint.GiveWay()
 		timer.Stop()
 		if wanted(file) {
 			timer.Reset(wait.UntilAligned(time.Second))

@@ -369,6 +369,11 @@ func TestNodeThatCannotSendVRRPDoesNotOwn(t *testing.T) {
 	f.become(vrrpcompat.Master)
 	r.turn(true, false, true)
 	r.clock += 2 * downGrace
+	f.st.Down = vrrpnet.ErrNotStarted
+	if r.turn(true, false, true); len(r.Faults()) != 0 || !r.up() {
+		t.Errorf("a router that waits for its turn: %v, up %v", r.Faults(), r.up())
+	}
+	f.st.Down = vrrpnet.ErrNoInterface
 	if r.turn(true, false, true); len(r.Faults()) != 1 || !strings.Contains(fmt.Sprint(r.Faults()), "cannot speak VRRP") || r.up() {
 		t.Errorf("without a socket: %v, up %v", r.Faults(), r.up())
 	}

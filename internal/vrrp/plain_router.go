@@ -205,7 +205,7 @@ func (p *Plain) adjust(vr *plainRouter, addrs []netip.Addr, priority uint8) erro
 		}
 		vr.addrs = addrs
 	}
-	if st := vr.speaker.Status(); st.Down != nil && p.now()-vr.began > downGrace {
+	if st := vr.speaker.Status(); cannotSpeak(st, p.now()-vr.began) {
 		return fmt.Errorf("cannot speak VRRP: %w", st.Down)
 	}
 	return nil

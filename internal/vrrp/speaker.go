@@ -2,9 +2,11 @@ package vrrp
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
 	"reflect"
+	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/vrrpcompat"
@@ -86,6 +88,14 @@ func (s speakerSettings) sameRouter(o speakerSettings) bool {
 	unicast := len(s.expect.Peers) > 0
 	return a.VRID == b.VRID && a.IPv6 == b.IPv6 && a.Interface == b.Interface &&
 		unicast == (len(o.expect.Peers) > 0) && (unicast || a.Group == b.Group) && reflect.DeepEqual(a.VMAC, b.VMAC)
+}
+
+// downGrace is how long a new virtual router may be without a socket before that is a fault.
+const downGrace = time.Second
+
+// cannotSpeak reports whether a router of some age has a fault. One that still waits for its turn has none.
+func cannotSpeak(st vrrpnet.Status, age time.Duration) bool {
+	return st.Down != nil && !errors.Is(st.Down, vrrpnet.ErrNotStarted) && age > downGrace
 }
 
 // A speaker is a virtual router on the wire: a vrrpnet.Router.

@@ -29,11 +29,14 @@ func (p binding) same(q binding) bool {
 		p.base.Attrs().Name == q.base.Attrs().Name && p.source == q.source
 }
 
-// A lister is addresses or sharedAddresses.
-type lister func(ipv6 bool) ([]address, error)
+// A locator is Options.locate or watcher.locate.
+type locator func(Options) (binding, error)
 
 // locate asks the kernel where a router with these options is now.
-func (o Options) locate(list lister) (binding, error) {
+func (o Options) locate() (binding, error) { return o.locateAmong(addresses) }
+
+// locateAmong does not change the list.
+func (o Options) locateAmong(list func(ipv6 bool) ([]address, error)) (binding, error) {
 	var p binding
 	var index int
 	if o.Interface != "" {

@@ -44,7 +44,7 @@ func Open(o Options) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, v, err := open(o, addresses, nil, slog.New(slog.DiscardHandler))
+	c, v, err := open(o, Options.locate, nil, slog.New(slog.DiscardHandler))
 	if err != nil && v != nil {
 		err = errors.Join(err, v.Close())
 	}
@@ -54,8 +54,8 @@ func Open(o Options) (*Conn, error) {
 // open is Open with the virtual MAC interface of an earlier Conn. It reuses that interface, with
 // its addresses, if it is still correct, and otherwise closes it. It returns the interface even
 // after an error, if it still exists.
-func open(o Options, list lister, kept *vmac.Interface, log *slog.Logger) (*Conn, *vmac.Interface, error) {
-	at, err := o.locate(list)
+func open(o Options, locate locator, kept *vmac.Interface, log *slog.Logger) (*Conn, *vmac.Interface, error) {
+	at, err := locate(o)
 	if err != nil {
 		err = fmt.Errorf("open virtual router %d: %w", o.VRID, err)
 		if kept != nil && errors.Is(err, ErrNoInterface) && !kept.Exists() {
@@ -238,11 +238,11 @@ func (c *Conn) next() (d vrrpcompat.Datagram, ok bool, err error) {
 // Check asks the kernel whether the interface and source address are still those that the Conn was
 // opened with. If not, close the Conn and open a new one. The error wraps [ErrMoved] if that is
 // possible now, and otherwise [ErrNoInterface] or [ErrNoSource].
-func (c *Conn) Check() error { return c.check(c.opts, addresses) }
+func (c *Conn) Check() error { return c.check(c.opts, Options.locate) }
 
 // check is Check against new options. The Conn must also be reopened if they need other sockets.
-func (c *Conn) check(o Options, list lister) error {
-	at, err := o.locate(list)
+func (c *Conn) check(o Options, locate locator) error {
+	at, err := locate(o)
 	if err != nil {
 		return err
 	}

@@ -1,28 +1,23 @@
 package vrrpnet
 
-import (
-	"sync"
-	"sync/atomic"
-)
+import "sync/atomic"
 
-// A listing gives callers that wait together one list of the addresses.
+// A listing gives all routers one list of the addresses, until the kernel reports a change.
 type listing struct {
-	// begun counts the lists that were begun.
-	begun atomic.Uint64
-
-	mu  sync.Mutex
-	all []address
-	err error
+	// current is false if the addresses may have changed since the last list began.
+	current atomic.Bool
+	all     []address
 }
 
-// get returns the result of a call of list that began after the call of get. So it is as new as a list of the caller's own.
-func (l *listing) get(list func() ([]address, error)) ([]address, error) {
-	before := l.begun.Load()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.begun.Load() == before {
-		l.begun.Add(1)
-		l.all, l.err = list()
+// outdate makes the next get list again. Any goroutine may call it, also during a get.
+func (l *listing) outdate() { l.current.Store(false) }
+
+// get returns the result of a call of list that began after the last outdate. A failure is not kept.
+func (l *listing) get(list func() ([]address, error)) (_ []address, err error) {
+	if !l.current.Swap(true) {
+		if l.all, err = list(); err != nil {
+			l.outdate()
+		}
 	}
-	return l.all, l.err
+	return l.all, err
 }

@@ -1,14 +1,37 @@
 package vrrpnet
 
-import "testing"
+import (
+	"errors"
+	"testing"
+)
 
-// A router that asks after a change must not get a list from before it.
-func TestListingIsNeverOlderThanItsCall(t *testing.T) {
+func TestListingLastsUntilAChangeOrAFailure(t *testing.T) {
 	var l listing
-	for want := 1; want <= 3; want++ {
-		got, err := l.get(func() ([]address, error) { return make([]address, want), nil })
-		if len(got) != want || err != nil {
-			t.Errorf("get returned %d addresses, %v; want %d", len(got), err, want)
+	lists := 0
+	for _, step := range []struct {
+		name           string
+		before, during bool // a change
+		err            error
+		want           int
+	}{
+		{name: "the first router", want: 1},
+		{name: "the next router", want: 1},
+		{name: "after a change", before: true, during: true, want: 2},
+		{name: "after a change during the list", err: errors.New("no buffer"), want: 3},
+		{name: "after a failure", want: 4},
+		{name: "at rest", want: 4},
+	} {
+		if step.before {
+			l.outdate()
+		}
+		got, err := l.get(func() ([]address, error) {
+			if lists++; step.during {
+				l.outdate()
+			}
+			return make([]address, lists), step.err
+		})
+		if len(got) != step.want || !errors.Is(err, step.err) {
+			t.Errorf("%s: list %d, %v; want %d, %v", step.name, len(got), err, step.want, step.err)
 		}
 	}
 }

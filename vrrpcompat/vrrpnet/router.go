@@ -109,7 +109,7 @@ func NewRouter(c Config) (*Router, error) {
 		opts: o, machine: m, expect: e, sink: c.Sink, log: c.Log,
 		wake: make(chan struct{}, 1), recheck: make(chan struct{}, 1),
 		m: vrrpcompat.NewMachine(m), changed: make(chan struct{}),
-		down: errors.New("not started"),
+		down: ErrNotStarted,
 	}
 	if r.sink == nil {
 		r.sink = noSink{}
@@ -296,8 +296,11 @@ func (r *Router) step(f func(now time.Duration) []vrrpcompat.Action) {
 	if r.closed {
 		return
 	}
+	was, ticked := r.m.Deadline()
 	r.apply(f(boottime.Now()))
-	r.poke(r.wake)
+	if at, ticking := r.m.Deadline(); at != was || ticking != ticked { // the owner's loop steps every router in each iteration
+		r.poke(r.wake)
+	}
 }
 
 // start takes the machine out of Initialize if there is a reason to.

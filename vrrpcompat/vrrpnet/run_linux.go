@@ -40,7 +40,7 @@ func pauseAfter(err error) time.Duration {
 // clean-up.
 func (r *Router) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
-	unsubscribe := host.events.subscribe(r.recheck)
+	unsubscribe := host.subscribe(r.recheck)
 	defer unsubscribe()
 	tasks.Go(func() { r.runTimer(ctx) })
 	var kept *vmac.Interface
@@ -141,7 +141,7 @@ func (r *Router) maintainConn(ctx context.Context, tasks *sync.WaitGroup) (kept 
 	for began := time.Now(); ; {
 		var err error
 		if conn != nil {
-			err = conn.check(r.options(), sharedAddresses)
+			err = conn.check(r.options(), host.locate)
 			if errors.Is(err, ErrMoved) || errors.Is(err, ErrNoInterface) || errors.Is(err, ErrNoSource) {
 				r.release(conn, err)
 				conn.closeSockets()
@@ -150,7 +150,7 @@ func (r *Router) maintainConn(ctx context.Context, tasks *sync.WaitGroup) (kept 
 			// Any other error means that the query failed, so retry it.
 		}
 		if conn == nil && ctx.Err() == nil {
-			if conn, kept, err = open(r.options(), sharedAddresses, kept, r.logger()); err == nil {
+			if conn, kept, err = open(r.options(), host.locate, kept, r.logger()); err == nil {
 				if !r.install(conn) {
 					conn.closeSockets()
 					return kept

@@ -1,11 +1,15 @@
 package vrrpnet
 
 import (
+	"errors"
 	"net/netip"
 	"time"
 
 	"github.com/raftvip/raftvip/vrrpcompat"
 )
+
+// ErrNotStarted is Status.Down until the router has tried to open its sockets.
+var ErrNotStarted = errors.New("not started")
 
 // Status is a snapshot of a Router. Its times are on CLOCK_BOOTTIME.
 type Status struct {

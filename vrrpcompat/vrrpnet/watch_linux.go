@@ -3,11 +3,14 @@ package vrrpnet
 import (
 	"context"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/raftvip/raftvip/internal/sys/addrmark"
 	"github.com/raftvip/raftvip/internal/sys/nlwatch"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // rewatchAfter is how long to wait before following the kernel again after a failure.
@@ -15,16 +18,18 @@ const rewatchAfter = 200 * time.Millisecond
 
 // host is shared by the routers of this process. With a subscription and a listing each, the work for a takeover
 // would be the product of the routers and the addresses.
-var host struct {
-	events   watcher
-	listings [2]listing // IPv4 and IPv6
-}
+var host watcher
 
 // A watcher follows the kernel while it has a subscriber.
 type watcher struct {
 	// life guards stop. It is not mu, because the goroutine that stop waits for takes mu.
 	life sync.Mutex
 	stop func()
+
+	// turn guards stint and the calls of listing.get.
+	turn     sync.Mutex
+	stint    wait.Stint
+	listings [2]listing // IPv4 and IPv6
 
 	mu          sync.Mutex
 	subscribers map[chan<- struct{}]bool
@@ -35,6 +40,7 @@ func (w *watcher) subscribe(changed chan<- struct{}) (cancel func()) {
 	w.life.Lock()
 	defer w.life.Unlock()
 	if w.set(changed, true) == 1 {
+		w.outdate() // nothing has followed the kernel until now
 		ctx, stop := context.WithCancel(context.Background())
 		var following sync.WaitGroup
 		following.Go(func() { watch(ctx, w.notify) })
@@ -64,7 +70,14 @@ func (w *watcher) set(changed chan<- struct{}, subscribes bool) int {
 	return len(w.subscribers)
 }
 
+func (w *watcher) outdate() {
+	for i := range w.listings {
+		w.listings[i].outdate()
+	}
+}
+
 func (w *watcher) notify() {
+	w.outdate()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for changed := range w.subscribers {
@@ -78,8 +91,14 @@ func (w *watcher) notify() {
 // watch calls changed whenever a link or an address of this machine may have
 // changed, until ctx ends.
 func watch(ctx context.Context, changed func()) {
+	snapshot := func() error { changed(); return nil }
+	event := func(m syscall.NetlinkMessage) {
+		if !addrmark.Added(m) { // a virtual address is never a source, and thousands are added or renewed at a time
+			changed()
+		}
+	}
 	for ctx.Err() == nil {
-		_ = nlwatch.Notify(ctx, changed, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR) // after any error, check and retry
+		_ = nlwatch.Follow(ctx, snapshot, event, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR) // after any error, check and retry
 		changed()
 		select {
 		case <-ctx.Done():
@@ -88,11 +107,17 @@ func watch(ctx context.Context, changed func()) {
 	}
 }
 
-// sharedAddresses is addresses for a Router. The caller must not change the result.
-func sharedAddresses(ipv6 bool) ([]address, error) {
-	l := &host.listings[0]
-	if ipv6 {
-		l = &host.listings[1]
+// locate is Options.locate for a Router. The routers take turns, because after a change hundreds are ready at once.
+func (w *watcher) locate(o Options) (binding, error) {
+	w.turn.Lock()
+	defer w.turn.Unlock()
+	w.stint.Begin()
+	defer w.stint.GiveWay()
+	l := &w.listings[0]
+	if o.IPv6 {
+		l = &w.listings[1]
 	}
-	return l.get(func() ([]address, error) { return addresses(ipv6) })
+	return o.locateAmong(func(ipv6 bool) ([]address, error) {
+		return l.get(func() ([]address, error) { return addresses(ipv6) })
+	})
 }

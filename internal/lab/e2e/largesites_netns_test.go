@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -23,6 +24,8 @@ type largeSite struct {
 	instances, addresses int
 	// split means that lb2 has the higher priority in every second instance, and that each instance is an ownership group.
 	split bool
+	// hookless leaves out the hooks, for which migrate would keep keepalived's long timeout.
+	hookless bool
 }
 
 var largeSites = map[string]largeSite{
@@ -51,7 +54,11 @@ func (s largeSite) conf(machine int) string {
 		if s.owner(i) == machine {
 			priority = 150
 		}
-		fmt.Fprintf(&b, "vrrp_instance VI_%d {\ninterface eth0\nvirtual_router_id %[1]d\npriority %d\nadvert_int 1\nnotify /root/count\nvirtual_ipaddress {\n", i+1, priority)
+		fmt.Fprintf(&b, "vrrp_instance VI_%d {\ninterface eth0\nvirtual_router_id %[1]d\npriority %d\nadvert_int 1\n", i+1, priority)
+		if !s.hookless {
+			b.WriteString("notify /root/count\n")
+		}
+		b.WriteString("virtual_ipaddress {\n")
 		for n := range s.addresses {
 			fmt.Fprintln(&b, s.address(i, n))
 		}
@@ -64,6 +71,13 @@ func (s largeSite) conf(machine int) string {
 func (s largeSite) boot(t *testing.T) (f *fleet, lb1, lb2 *netlab.Machine) {
 	netlab.Require(t, netlab.Deploy)
 	f, lb1, lb2 = newPairFleet(t)
+	s.equip(f)
+	return f, lb1, lb2
+}
+
+// equip completes a pair that has the package.
+func (largeSite) equip(f *fleet) {
+	t := f.t
 	f.runAll("sed -i -e '/^heartbeat_timeout/d' -e '/^raft {/a guard_pin_dir /sys/fs/bpf/raftvip' " + ownFile)
 	f.installCounters()
 	f.startBalancers()
@@ -77,7 +91,6 @@ func (s largeSite) boot(t *testing.T) (f *fleet, lb1, lb2 *netlab.Machine) {
 			}
 		}
 	})
-	return f, lb1, lb2
 }
 
 // awaitAddresses waits until each machine has as many addresses as it is preferred for, and has run its hooks.
@@ -156,5 +169,31 @@ func TestMigrationCaseInPlaceOfALargeSite(t *testing.T) {
 			}
 			s.awaitAddresses(f)
 		})
+	}
+}
+
+// The test is not parallel, because each machine needs its processor.
+func TestMigrationCaseInPlaceOfALargeSiteOnOneProcessor(t *testing.T) {
+	netlab.Require(t, netlab.Deploy)
+	binary(t)
+	s, f := largeSite{instances: 250, addresses: 16, hookless: true}, bootFleet(t, netlab.Options{Nodes: 2})
+	must(t, f.lab.RouteVia(f.ctx, f.lab.Client(0)))
+	f.install()
+	s.equip(f)
+	for i, m := range f.machines {
+		must(t, m.UseProcessor(i%runtime.NumCPU()))
+	}
+	s.startKeepalived(f)
+	clients := s.clients(f)
+	for i := range clients {
+		clients[i].every = 0
+	}
+	f.there(clients, "")
+	s.awaitAddresses(f)
+	const upsets = "the lease has (returned|expired)|raising heartbeat_timeout|cannot speak VRRP"
+	for _, m := range f.machines {
+		if lines := f.run(m, "journalctl -u raftvip | grep -E -m 3 '"+upsets+"' | cut -c 1-300"); lines != "" {
+			t.Errorf("%s has fallen behind:\n%s", m.Name, lines)
+		}
 	}
 }

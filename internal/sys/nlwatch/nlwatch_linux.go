@@ -60,11 +60,6 @@ func (s *Socket) Follow(ctx context.Context, snapshot func() error, event func(s
 	return read(ctx, s.file, snapshot, event)
 }
 
-// Notify is Follow for a caller that reads the whole state after every change.
-func Notify(ctx context.Context, changed func(), groups ...uint) error {
-	return Follow(ctx, func() error { changed(); return nil }, func(syscall.NetlinkMessage) { changed() }, groups...)
-}
-
 // read reads events until ctx ends, which expires the read deadline of f. It reads the first
 // event at once and lets those that follow closely accumulate. A takeover can produce a thousand
 // events, and waking up for each would take CPU time from it.

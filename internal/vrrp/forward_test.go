@@ -1,0 +1,25 @@
+package vrrp
+
+import (
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/raftvip/raftvip/internal/testutil"
+)
+
+func TestRoutersThatChangeTogetherShareTheirWakeUps(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) { // on one processor
+		const routers = 250
+		var changes, seen, wakeUps atomic.Int32
+		wake := merged(func() { wakeUps.Add(1); seen.Store(changes.Load()) })
+		var all sync.WaitGroup
+		for range routers {
+			all.Go(func() { changes.Add(1); wake() })
+		}
+		all.Wait()
+		if seen.Load() != routers || wakeUps.Load() > routers/10 {
+			t.Errorf("%d wake-ups, the last of which saw %d changes; want few, and all %d", wakeUps.Load(), seen.Load(), routers)
+		}
+	})
+}
