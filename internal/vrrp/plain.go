@@ -42,6 +42,9 @@ type Plain struct {
 	now        func() time.Duration
 	woken      chan struct{}
 	tasks      tasks
+	stint      wait.Stint // of iterate
+	// routerChanged and addressChanged are Notify and changed.Notify, for the goroutines of each instance.
+	routerChanged, addressChanged func()
 
 	mu      sync.Mutex
 	began   time.Duration
@@ -72,12 +75,14 @@ type PlainConfig struct {
 // NewPlain makes the routers of the instances with "vrrp only". It runs nothing before
 // Run.
 func NewPlain(c PlainConfig) *Plain {
-	return &Plain{
+	p := &Plain{
 		log: c.Log, config: c.File, report: c.Report, now: boottime.Now, changed: c.Changed,
 		claimed: c.Claimed, place: c.Place, woken: make(chan struct{}, 1),
 		hold: func(g *vip.Gate) gates.Holding { return c.Keeper.Hold(g) }, keep: c.Keeper.Run,
 		newSpeaker: func(c vrrpnet.Config) (router, error) { return vrrpnet.NewRouter(c) }, isVirtual: c.IsVirtual,
 	}
+	p.routerChanged, p.addressChanged = merged(p.Notify), merged(p.changed.Notify)
+	return p
 }
 
 // Claimed returns why a "vrrp only" instance must not run next to a cluster in state s, or "". Only
@@ -163,8 +168,10 @@ func (p *Plain) iterate() time.Duration {
 	defer p.mu.Unlock()
 	c := p.config()
 	report := p.report()
+	p.stint.Begin()
 	p.assign(c)
 	for _, vr := range p.routers {
+		p.stint.GiveWay()
 		if vr.instance == nil {
 			p.end(vr)
 			continue

@@ -62,7 +62,7 @@ func (p *Plain) addRouter() *plainRouter {
 	}
 	p.routers = append(p.routers, vr)
 	// Only the Holding signals changes of an address, such as its announcement.
-	p.tasks.start(func(ctx context.Context) error { forward(ctx, vr.slot.Holding.Changed, p.changed.Notify); return nil })
+	p.tasks.start(func(ctx context.Context) error { forward(ctx, vr.slot.Holding.Changed, p.addressChanged); return nil })
 	return vr
 }
 
@@ -182,7 +182,7 @@ func (p *Plain) configure(vr *plainRouter, s speakerSettings, addrs []netip.Addr
 	vr.stop = p.tasks.start(func(ctx context.Context) error {
 		var ends sync.WaitGroup
 		defer ends.Wait()
-		ends.Go(func() { forward(ctx, r.Changed, p.Notify) })
+		ends.Go(func() { forward(ctx, r.Changed, p.routerChanged) })
 		return r.Run(ctx)
 	})
 	return nil

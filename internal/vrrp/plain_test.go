@@ -49,7 +49,7 @@ type plainRig struct {
 func newPlainRig(t *testing.T, file string) *plainRig {
 	r := &plainRig{t: t}
 	r.Plain = &Plain{
-		log: slog.New(slog.DiscardHandler), woken: make(chan struct{}, 1),
+		log: slog.New(slog.DiscardHandler), woken: make(chan struct{}, 1), routerChanged: func() { r.Notify() }, addressChanged: func() {},
 		config: func() *config.Config { return r.conf }, report: func() check.Report { return r.reports },
 		claimed: func(*config.Instance) string { return "" }, now: func() time.Duration { return 0 },
 		place: func(in state.Instance, _ map[string]string) (addrs []vip.Address, _ []string) {

@@ -11,12 +11,14 @@ func TestListingLastsUntilAChangeOrAFailure(t *testing.T) {
 	for _, step := range []struct {
 		name           string
 		before, during bool // a change
+		waited         bool // since before the last list
 		err            error
 		want           int
 	}{
 		{name: "the first router", want: 1},
 		{name: "the next router", want: 1},
 		{name: "after a change", before: true, during: true, want: 2},
+		{name: "one that has waited for that list", waited: true, want: 2},
 		{name: "after a change during the list", err: errors.New("no buffer"), want: 3},
 		{name: "after a failure", want: 4},
 		{name: "at rest", want: 4},
@@ -24,7 +26,11 @@ func TestListingLastsUntilAChangeOrAFailure(t *testing.T) {
 		if step.before {
 			l.outdate()
 		}
-		got, err := l.get(func() ([]address, error) {
+		asked := l.begun.Load()
+		if step.waited {
+			asked--
+		}
+		got, err := l.get(asked, func() ([]address, error) {
 			if lists++; step.during {
 				l.outdate()
 			}

@@ -2,6 +2,7 @@ package vrrpnet
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"syscall"
 	"time"
@@ -109,15 +110,22 @@ func watch(ctx context.Context, changed func()) {
 
 // locate is Options.locate for a Router. The routers take turns, because after a change hundreds are ready at once.
 func (w *watcher) locate(o Options) (binding, error) {
-	w.turn.Lock()
-	defer w.turn.Unlock()
-	w.stint.Begin()
-	defer w.stint.GiveWay()
 	l := &w.listings[0]
 	if o.IPv6 {
 		l = &w.listings[1]
 	}
-	return o.locateAmong(func(ipv6 bool) ([]address, error) {
-		return l.get(func() ([]address, error) { return addresses(ipv6) })
-	})
+	asked := l.begun.Load()
+	list := func(ipv6 bool) ([]address, error) {
+		return l.get(asked, func() ([]address, error) { return addresses(ipv6) })
+	}
+	w.turn.Lock()
+	defer w.turn.Unlock()
+	w.stint.Begin()
+	defer w.stint.GiveWay()
+	at, err := o.locateAmong(list)
+	if errors.Is(err, ErrNoSource) && l.begun.Load() == asked { // a fault must not rest on an old list
+		l.outdate()
+		return o.locateAmong(list)
+	}
+	return at, err
 }
