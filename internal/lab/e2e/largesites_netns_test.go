@@ -68,17 +68,14 @@ func (s largeSite) conf(machine int) string {
 }
 
 // boot returns a pair with HAProxy and the default timeout, on which neither program runs yet.
+// The test is not parallel: at real-time priority, the start of such a site takes both processors from another test's daemons.
 func (s largeSite) boot(t *testing.T) (f *fleet, lb1, lb2 *netlab.Machine) {
 	netlab.Require(t, netlab.Deploy)
-	f, lb1, lb2 = newPairFleet(t)
-	s.equip(f)
-	return f, lb1, lb2
-}
-
-// equip completes a pair that has the package.
-func (largeSite) equip(f *fleet) {
-	t := f.t
-	f.runAll("sed -i -e '/^heartbeat_timeout/d' -e '/^raft {/a guard_pin_dir /sys/fs/bpf/raftvip' " + ownFile)
+	binary(t)
+	f = bootFleet(t, netlab.Options{Nodes: 2})
+	must(t, f.lab.RouteVia(f.ctx, f.lab.Client(0)))
+	f.install()
+	f.runAll("sed -i '/^raft {/a guard_pin_dir /sys/fs/bpf/raftvip' " + ownFile)
 	f.installCounters()
 	f.startBalancers()
 	_, err := f.lab.Client(0).Exec(f.ctx, "ip", "route", "add", "198.18.0.0/16", "dev", "eth0")
@@ -91,6 +88,7 @@ func (largeSite) equip(f *fleet) {
 			}
 		}
 	})
+	return f, f.machines[0], f.machines[1]
 }
 
 // awaitAddresses waits until each machine has as many addresses as it is preferred for, and has run its hooks.
@@ -172,14 +170,9 @@ func TestMigrationCaseInPlaceOfALargeSite(t *testing.T) {
 	}
 }
 
-// The test is not parallel, because each machine needs its processor.
 func TestMigrationCaseInPlaceOfALargeSiteOnOneProcessor(t *testing.T) {
-	netlab.Require(t, netlab.Deploy)
-	binary(t)
-	s, f := largeSite{instances: 250, addresses: 16, hookless: true}, bootFleet(t, netlab.Options{Nodes: 2})
-	must(t, f.lab.RouteVia(f.ctx, f.lab.Client(0)))
-	f.install()
-	s.equip(f)
+	s := largeSite{instances: 250, addresses: 16, hookless: true}
+	f, _, _ := s.boot(t)
 	for i, m := range f.machines {
 		must(t, m.UseProcessor(i%runtime.NumCPU()))
 	}
