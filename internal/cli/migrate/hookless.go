@@ -93,10 +93,15 @@ func (m *Migration) hooklessCopies() (map[string][]byte, error) {
 	return copies, nil
 }
 
+// guardLingers is ample time for a keepalived that is still starting to delete the addresses. The daemon's local routes
+// cover that deletion only while the unit's directory exists.
+const guardLingers = 10 * time.Second
+
 // guardText returns a unit that waits until a process has ended, or for some time. It then unmounts the files, and
 // reloads a service. A stop of that unit does neither.
 func guardText(pid int, limit time.Duration, unit string, files []string) string {
-	script := fmt.Sprintf(`timeout %.0f sh -c 'while test -e /proc/%d; do sleep 0.1; done'; umount --lazy "$@"; systemctl try-reload-or-restart "$0"`, limit.Seconds(), pid)
+	script := fmt.Sprintf(`timeout %.0f sh -c 'while test -e /proc/%d; do sleep 0.1; done'; umount --lazy "$@"; systemctl try-reload-or-restart "$0" && sleep %.0f`,
+		limit.Seconds(), pid, guardLingers.Seconds())
 	return fmt.Sprintf("[Unit]\nDescription=raftvip: give keepalived its hooks if migrate --undo dies\n[Service]\nType=exec\nRuntimeDirectory=%s\nExecStart=%s\n",
 		filepath.Base(keepalived.ReturnDir), commandLine(slices.Concat([]string{"/bin/sh", "-c", script, unit}, files)))
 }

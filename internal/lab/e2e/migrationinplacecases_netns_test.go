@@ -243,7 +243,11 @@ func TestMigrationCaseInPlaceOfAKilledUndo(t *testing.T) {
 			f.migrateBoth("")
 			f.undisturbed("the way back", f.webClients(documentedVIP, lb1), func() {
 				f.tells(lb1, signalAt("raftvip migrate --undo", step, "KILL"))
-				time.Sleep(6 * time.Second)
+				time.Sleep(3 * time.Second)
+				if step == "without its hooks" { // a slow keepalived has yet to delete the address
+					f.run(lb1, "ip route show table all | grep '^local "+documentedVIP.String()+" dev lo'")
+				}
+				time.Sleep(3 * time.Second)
 				f.run(lb1, "! grep keepalived.conf /proc/1/mountinfo")
 				// Only its own file makes keepalived start a FIFO's script.
 				f.run(lb1, "! systemctl is-active keepalived || grep -l keepalived.service $(pgrep -f '^/bin/sh /root/reader' | sed 's,.*,/proc/&/cgroup,')")
