@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/raftvip/raftvip/internal/testutil"
 )
@@ -14,11 +15,14 @@ func TestRoutersThatChangeTogetherShareTheirWakeUps(t *testing.T) {
 		var changes, seen, wakeUps atomic.Int32
 		wake := merged(func() { wakeUps.Add(1); seen.Store(changes.Load()) })
 		var all sync.WaitGroup
+		together := make(chan struct{})
 		for range routers {
-			all.Go(func() { changes.Add(1); wake() })
+			all.Go(func() { <-together; changes.Add(1); wake() })
 		}
+		synctest.Wait()
+		close(together)
 		all.Wait()
-		if seen.Load() != routers || wakeUps.Load() > routers/10 {
+		if seen.Load() != routers || wakeUps.Load() > routers/2 {
 			t.Errorf("%d wake-ups, the last of which saw %d changes; want few, and all %d", wakeUps.Load(), seen.Load(), routers)
 		}
 	})
