@@ -111,8 +111,8 @@ func addresses(ipv6 bool) ([]address, error) {
 		family = netlink.FAMILY_V6
 	}
 	list, err := nldump.Addresses(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, family) })
-	// An error would stop the router. A listing that stays interrupted can do no worse, and the change
-	// that interrupted it causes a new one.
+	// An error would stop the router. A listing that stays interrupted can do no worse, and a router
+	// that misses its source in a shared one lists again.
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
 		return nil, err
 	}
