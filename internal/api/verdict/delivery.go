@@ -13,7 +13,7 @@ func pendingMoves(j *judge) {
 			if !n.Alive || !a.ByAPI || !a.Wanted || a.Here && !a.Settling {
 				continue
 			}
-			groups := j.groups(func(g api.Group) bool { return includes(g, a.Instance) })
+			groups := j.groups(func(g api.Group) bool { return j.includes(g, a.Instance) })
 			if a.Unassigned {
 				j.Add(deliveredElsewhere, n.Name, "%s delivers %s to no machine, although %s is the owner", a.Announcer, firstOf(a), n.Name).Groups = groups
 				continue

@@ -77,7 +77,7 @@ func hooks(j *judge) {
 		if h.Name != "" {
 			name += " of " + h.Name
 		}
-		owned := j.groups(func(g api.Group) bool { return g.State == "owner" && includes(g, h.Name) })
+		owned := j.groups(func(g api.Group) bool { return g.State == "owner" && j.includes(g, h.Name) })
 		master := slices.ContainsFunc(j.VRRP, func(v api.VirtualRouter) bool { return v.Up && v.Instance == h.Name })
 		readsFIFO := strings.HasSuffix(h.Hook, "notify_fifo_script") // it runs as long as the daemon
 		asksProvider := j.Tiebreak.IsRouted() && h.State == "MASTER"

@@ -17,12 +17,13 @@ import (
 // without a weight the group has no owner, which is an outage already.
 func selectors(j *judge) {
 	for _, g := range j.Groups {
+		selectsAll := j.passesEverywhere(g)
 		for _, t := range j.selectorsIn(g, g.Owner) {
 			switch {
 			case t.Failing():
 				p := j.Add(ownerUnselected, g.Owner, "%s serves %s without having the role: %s %s fails there", g.Owner, named(g.Addresses), t.Kind, t.Name)
 				p.Groups, p.Fix = []string{g.Name}, j.separateFix(g)
-			case j.passesEverywhere(g, t.Name):
+			case selectsAll(t.Name):
 				j.Add(allSelected, "", "%s %s should select the owner, but passes on every node", t.Kind, t.Name).Groups = []string{g.Name}
 			}
 		}
@@ -32,7 +33,7 @@ func selectors(j *judge) {
 // selectorsIn returns a node's checks with selects_owner for the addresses of a group that the cluster serves.
 func (j *judge) selectorsIn(g api.Group, node string) (terms []check.Term) {
 	for _, in := range j.member(node).Checks {
-		clusterServes := g.NeedsOwner() && includes(g, in.Name) && j.otherMaster(in.Name) == ""
+		clusterServes := g.NeedsOwner() && j.includes(g, in.Name) && j.otherMaster(in.Name) == ""
 		for _, t := range in.Terms {
 			if t.SelectsOwner && clusterServes {
 				terms = append(terms, t)
@@ -54,18 +55,22 @@ func (j *judge) withMissingRole(g api.Group, why string) string {
 	return why
 }
 
-// passesEverywhere reports whether a check selects each of several nodes.
-func (j *judge) passesEverywhere(g api.Group, name string) bool {
-	passes := func(t check.Term) bool { return t.Name == name && t.Known && !t.Failing() }
-	selected := 0
-	for _, n := range j.Nodes {
-		if n.Alive && slices.ContainsFunc(j.selectorsIn(g, n.Name), passes) {
-			selected++
-		} else if n.Role != "witness" {
-			return false
+// passesEverywhere returns a test of whether a check selects each of several nodes.
+func (j *judge) passesEverywhere(g api.Group) func(name string) bool {
+	var byNode memo[string, []check.Term]
+	return func(name string) bool {
+		passes := func(t check.Term) bool { return t.Name == name && t.Known && !t.Failing() }
+		selected := 0
+		for _, n := range j.Nodes {
+			terms := byNode.get(n.Name, func() []check.Term { return j.selectorsIn(g, n.Name) })
+			if n.Alive && slices.ContainsFunc(terms, passes) {
+				selected++
+			} else if n.Role != "witness" {
+				return false
+			}
 		}
+		return selected > 1
 	}
-	return selected > 1
 }
 
 // awaitsRole reports whether a virtual router is in fault only by checks with selects_owner.
@@ -79,9 +84,13 @@ func (j *judge) separateFix(g api.Group) hint.Hint {
 	if g.Name != state.DefaultGroup {
 		return noFix
 	}
+	return j.separate.get(g.Owner, func() hint.Hint { return j.adviseSeparate(g) })
+}
+
+func (j *judge) adviseSeparate(g api.Group) hint.Hint {
 	owner := j.member(g.Owner)
 	for _, other := range j.Nodes {
-		if here, there := passesOnlyOn(g, owner, other), passesOnlyOn(g, other, owner); other.Alive && here != "" && there != "" {
+		if here, there := j.passesOnlyOn(g, owner, other), j.passesOnlyOn(g, other, owner); other.Alive && here != "" && there != "" {
 			return hint.Say("the checks want %s on %s and %s on %s", here, owner.Name, there, other.Name).
 				Run(`write "ownership separate" into the raft block on every node, and run`, "raftvip reload")
 		}
@@ -90,13 +99,13 @@ func (j *judge) separateFix(g api.Group) hint.Hint {
 }
 
 // passesOnlyOn names an instance of a group whose checks pass on node a and fail on node b, or returns "".
-func passesOnlyOn(g api.Group, a, b api.Node) string {
+func (j *judge) passesOnlyOn(g api.Group, a, b api.Node) string {
 	fails := make(map[string]bool)
 	for _, in := range b.Checks {
 		fails[in.Name] = slices.ContainsFunc(in.Terms, check.Term.Failing)
 	}
 	for _, in := range a.Checks {
-		if fails[in.Name] && includes(g, in.Name) && !slices.ContainsFunc(in.Terms, check.Term.Failing) {
+		if fails[in.Name] && j.includes(g, in.Name) && !slices.ContainsFunc(in.Terms, check.Term.Failing) {
 			return in.Name
 		}
 	}

@@ -149,7 +149,7 @@ func announcers(j *judge) {
 		for _, a := range n.Announcers {
 			add := func(applies bool, k *Kind, format string, args ...any) {
 				if applies && n.Alive {
-					j.Add(k, n.Name, format, args...).Groups = j.groups(func(g api.Group) bool { return includes(g, a.Instance) })
+					j.Add(k, n.Name, format, args...).Groups = j.groups(func(g api.Group) bool { return j.includes(g, a.Instance) })
 				}
 			}
 			add(a.Wanted && !a.Here && a.Holder != "", deliveredElsewhere, "the network delivers the addresses of %s to %s, not to the owner %s", a.Instance, a.Holder, n.Name)

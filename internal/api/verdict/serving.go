@@ -13,25 +13,46 @@ import (
 
 // A holding is an address, with the machine that has it. machine is "" if this node cannot tell.
 type holding struct {
-	api.Address
+	*api.Address
 	group, machine string // an instance with "vrrp only" has no group
 }
 
-func (j *judge) holdings() (all []holding) {
-	for _, g := range j.Groups {
-		holders := make(map[string]string)
-		for _, a := range g.Addresses {
-			if _, known := holders[a.Instance]; !known {
-				holders[a.Instance] = j.holderOf(a.Instance, g)
+// holdings returns all addresses. The caller must not change the result.
+func (j *judge) holdings() []holding {
+	if j.held == nil {
+		j.held = j.findHoldings()
+	}
+	return j.held
+}
+
+// A share says that a machine has some addresses of a group.
+type share struct{ group, machine string }
+
+func (j *judge) shares() []share {
+	if j.shared == nil {
+		for _, h := range j.holdings() {
+			if s := (share{h.group, h.machine}); !slices.Contains(j.shared, s) {
+				j.shared = append(j.shared, s)
 			}
-			all = append(all, holding{a, g.Name, holders[a.Instance]})
+		}
+	}
+	return j.shared
+}
+
+func (j *judge) findHoldings() (all []holding) {
+	for _, g := range j.Groups {
+		var holders memo[string, string]
+		serves := cmp.Or(j.peerServing(g), g.Owner)
+		for i := range g.Addresses {
+			a := &g.Addresses[i]
+			all = append(all, holding{a, g.Name, holders.get(a.Instance, func() string { return j.holderOf(a.Instance, g, serves) })})
 		}
 	}
 	for _, v := range j.VRRP {
-		for _, a := range v.Addresses {
-			h := holding{Address: a, machine: j.Node.Name}
+		for i := range v.Addresses {
+			h := holding{Address: &v.Addresses[i], machine: j.Node.Name}
 			if !v.Up {
-				h.machine = j.otherMaster(a.Instance)
+				h.machine = j.otherMaster(h.Instance)
 			}
 			all = append(all, h)
 		}
@@ -40,7 +61,8 @@ func (j *judge) holdings() (all []holding) {
 }
 
 // holderOf names the machine that has an instance's addresses. Under vrrp hybrid, the owner has them only as the VRRP master.
-func (j *judge) holderOf(instance string, g api.Group) string {
+// serves is the machine that serves the group.
+func (j *judge) holderOf(instance string, g api.Group, serves string) string {
 	isBackup := func(v api.VirtualRouter) bool { return v.Instance == instance && !v.Up }
 	switch master := j.otherMaster(instance); {
 	case master != "":
@@ -48,7 +70,7 @@ func (j *judge) holderOf(instance string, g api.Group) string {
 	case g.Owner == j.Node.Name && slices.ContainsFunc(j.VRRP, isBackup):
 		return ""
 	}
-	return cmp.Or(j.peerServing(g), g.Owner)
+	return serves
 }
 
 // serving says which machines serve the addresses.
@@ -66,7 +88,11 @@ func (j *judge) servingOf(wanted func(group string) bool) string {
 	case j.peerAway() && len(j.Tiebreak.Away.Serves) > 0: // its frames on the LAN say nothing of its services
 		verb = "has"
 	}
-	parts := byMachine(slices.DeleteFunc(j.holdings(), func(h holding) bool { return !wanted(h.group) }), verb)
+	isWanted := make(map[string]bool)
+	for _, s := range j.shares() {
+		isWanted[s.group] = wanted(s.group)
+	}
+	parts := byMachine(slices.DeleteFunc(slices.Clone(j.holdings()), func(h holding) bool { return !isWanted[h.group] }), verb)
 	for _, g := range j.Groups {
 		if len(g.Addressless) > 0 && wanted(g.Name) {
 			parts = append(parts, cmp.Or(j.otherMaster(g.Addressless[0]), g.Owner, "no known node")+" is the master of "+strings.Join(g.Addressless, ", "))
@@ -86,7 +112,7 @@ func byMachine(all []holding, verb string) (clauses []string) {
 		if held[h.machine] == nil {
 			machines = append(machines, h.machine)
 		}
-		held[h.machine] = append(held[h.machine], h.Address)
+		held[h.machine] = append(held[h.machine], *h.Address)
 	}
 	for _, m := range machines {
 		if m == "" {
@@ -118,6 +144,10 @@ func (j *judge) unfinishedHooks() (clauses []string) {
 
 // otherMaster names the VRRP master of an instance if that is another router, or returns "".
 func (j *judge) otherMaster(instance string) string {
+	return j.masters.get(instance, func() string { return j.findOtherMaster(instance) })
+}
+
+func (j *judge) findOtherMaster(instance string) string {
 	for _, v := range j.VRRP {
 		switch {
 		case v.Instance != instance || v.Master == nil || v.Up:
@@ -140,7 +170,7 @@ func (j *judge) witnessKnowsMaster(instance string) bool {
 		return slices.Contains(n.VRRPBackupOf, instance) && !slices.Contains(n.NoVRRPMasterOf, instance) && j.member(n.Name).Alive
 	}
 	return j.member(j.Node.Name).Role == "witness" && slices.ContainsFunc(j.Groups, func(g api.Group) bool {
-		return g.Owner == "" && !g.Unknown && includes(g, instance) && slices.ContainsFunc(g.Nodes, hears)
+		return g.Owner == "" && !g.Unknown && j.includes(g, instance) && slices.ContainsFunc(g.Nodes, hears)
 	})
 }
 

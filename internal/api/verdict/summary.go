@@ -78,17 +78,18 @@ func concerns(p api.Problem, group string) bool {
 	return len(p.Groups) == 0 || slices.Contains(p.Groups, group)
 }
 
-// holdsFor reports whether the node of a problem has something that the problem is about.
+// holdsFor reports whether the node of a problem has something in the problem's groups.
 func (j *judge) holdsFor(p api.Problem) bool {
 	isMaster := func(g api.Group) bool {
 		return g.Owner == p.Node && concerns(p, g.Name) && len(j.withoutOtherMaster(g)) > 0
 	}
-	return slices.ContainsFunc(j.Groups, isMaster) || slices.ContainsFunc(j.holdingsOf(p), func(h holding) bool { return h.machine == p.Node })
+	holds := func(s share) bool { return s.machine == p.Node && concerns(p, s.group) }
+	return slices.ContainsFunc(j.Groups, isMaster) || slices.ContainsFunc(j.shares(), holds)
 }
 
 // holdingsOf returns the addresses that a problem is about.
 func (j *judge) holdingsOf(p api.Problem) []holding {
-	return slices.DeleteFunc(j.holdings(), func(h holding) bool {
+	return slices.DeleteFunc(slices.Clone(j.holdings()), func(h holding) bool {
 		isOther := p.Address.IsValid() && p.Address != h.Prefix.Addr()
 		return isOther || !concerns(p, h.group)
 	})
@@ -120,7 +121,7 @@ func (j *judge) leadOf(p api.Problem) string {
 	held := j.holdingsOf(p)
 	var addresses []api.Address
 	for _, h := range held {
-		addresses = append(addresses, h.Address)
+		addresses = append(addresses, *h.Address)
 	}
 	noServer, unknownServer, holders := "clients are not served", CannotTell, ""
 	if len(held) > 0 {

@@ -33,6 +33,7 @@ type judge struct {
 	list
 	facts *Facts
 	now   time.Time
+	found
 }
 
 // statusRules need only the status.
@@ -76,6 +77,8 @@ func (j *judge) conclude() {
 	slices.SortStableFunc(j.list, func(a, b api.Problem) int { return slices.Index(codes, a.Code) - slices.Index(codes, b.Code) })
 	st.Problems = []api.Problem{}
 	byCode := make(map[string][]api.Problem)
+	type wording struct{ code, node, text string }
+	listedAt := make(map[wording]int)
 	for _, p := range j.list {
 		explained := slices.ContainsFunc(kinds[p.Code].causes, func(k *Kind) bool {
 			return slices.ContainsFunc(byCode[k.code], func(cause api.Problem) bool { return sameSubject(cause, p) })
@@ -85,9 +88,10 @@ func (j *judge) conclude() {
 			continue
 		}
 		// Several groups, or several instances with one check, can have the same problem.
-		if i := slices.IndexFunc(st.Problems, func(o api.Problem) bool { return o.Code == p.Code && o.Node == p.Node && o.Text == p.Text }); i >= 0 {
+		if i, listed := listedAt[wording{p.Code, p.Node, p.Text}]; listed {
 			st.Problems[i].Groups = slices.Compact(slices.Concat(st.Problems[i].Groups, p.Groups))
 		} else {
+			listedAt[wording{p.Code, p.Node, p.Text}] = len(st.Problems)
 			st.Problems = append(st.Problems, p)
 		}
 	}

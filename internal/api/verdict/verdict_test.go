@@ -43,10 +43,18 @@ func codesOf(st api.Status) string {
 	return strings.Join(all, " ")
 }
 
-func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
+// A statusCase changes the healthy status. first is how the worst cause then begins.
+type statusCase struct {
+	codes  string
+	exit   int
+	first  string
+	change func(*api.Status)
+}
+
+func statusCases(now time.Time) []statusCase {
 	type status = *api.Status
 	const well = "healthy: lb1 serves 192.0.2.10"
-	now, ip := time.Now(), address.Prefix.Addr()
+	ip := address.Prefix.Addr()
 	term := func(s status, node int) *check.Term { return &s.Nodes[node].Checks[0].Terms[0] }
 	peer := &api.VRRPMaster{Address: netip.MustParseAddr("192.0.2.2"), Priority: 100}
 	all := func(changes ...func(status)) func(status) {
@@ -116,13 +124,7 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 	leaderless := func(s status) { s.Cluster = api.Cluster{Voters: 3} }
 	peerServes := func(s status) { s.VRRP = []api.VirtualRouter{{Instance: "web", Master: peer}} }
 	failed := &check.InstanceReport{Terms: []check.Term{{Kind: check.KindScript, Name: "chk", Known: true}}}
-	seen := make(map[string]bool)
-	for _, tt := range []struct {
-		codes  string
-		exit   int
-		first  string
-		change func(status)
-	}{
+	return []statusCase{
 		{"", 0, well, func(status) {}},
 		{"", 0, well, func(s status) { s.Cluster.Reachable, s.Cluster.Tolerates = 0, nil }},
 		{"", 0, well, func(s status) { term(s, 0).OK, term(s, 0).Reverse = false, true }},
@@ -297,7 +299,12 @@ func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
 			})},
 		{"no-owner", 5, "outage: no node serves 192.0.2.10: WHY; script chk fails on lb1", all(nobody, selecting, func(s status) { term(s, 0).OK = false })},
 		{"delivered-elsewhere", 8, "outage: the network delivers the addresses of web to i-2, not to the owner lb1", announcer(0, api.Announcer{Wanted: true, Holder: "i-2"})},
-	} {
+	}
+}
+
+func TestProblemsGiveVerdictAndExitCode(t *testing.T) {
+	now, seen := time.Now(), make(map[string]bool)
+	for _, tt := range statusCases(now) {
 		st := healthy()
 		tt.change(&st)
 		Judge(&st, now, nil)

@@ -80,7 +80,7 @@ func masterless(j *judge) {
 func startupDelays(j *judge) {
 	for _, g := range j.Groups {
 		for _, n := range g.Nodes {
-			waits := slices.ContainsFunc(n.DelayedIn, func(instance string) bool { return includes(g, instance) })
+			waits := slices.ContainsFunc(n.DelayedIn, func(instance string) bool { return j.includes(g, instance) })
 			if waits && j.member(n.Name).Alive {
 				j.Add(startupDelay, n.Name, "%s is in its start-up delay, and does not take over until that ends", n.Name).Groups = []string{g.Name}
 			}
@@ -100,7 +100,7 @@ func rolesBesidePeers(j *judge) {
 				testsRole, passes := t.SelectsOwner && t.Kind == check.KindScript, t.Known && !t.Failing()
 				return testsRole && passes
 			})
-			if selected >= 0 && includes(g, in.Name) {
+			if selected >= 0 && j.includes(g, in.Name) {
 				j.Add(vrrpPeerUnselected, g.Owner, "%s serves %s, but script %s selects %s", peer, named(g.Addresses), in.Terms[selected].Name, g.Owner).Groups = []string{g.Name}
 			}
 		}
@@ -198,16 +198,16 @@ func (j *judge) besideVRRP() string {
 // peerServing names a VRRP router outside the cluster if such routers serve all addresses of a group, or returns "".
 func (j *judge) peerServing(g api.Group) (peer string) {
 	isWitness := j.member(j.Node.Name).Role == "witness"
-	for _, a := range g.Addresses {
+	for _, instance := range j.instancesIn(g) {
 		followsPeer := func(v api.VirtualRouter) bool {
-			return v.Instance == a.Instance && !v.Up && v.Master != nil && v.Master.Node == ""
+			return v.Instance == instance && !v.Up && v.Master != nil && v.Master.Node == ""
 		}
 		ownsAsBackup := func(n api.GroupNode) bool {
-			return n.Name == g.Owner && slices.Contains(n.VRRPBackupOf, a.Instance) && !slices.Contains(n.NoVRRPMasterOf, a.Instance)
+			return n.Name == g.Owner && slices.Contains(n.VRRPBackupOf, instance) && !slices.Contains(n.NoVRRPMasterOf, instance)
 		}
 		switch {
 		case slices.ContainsFunc(j.VRRP, followsPeer):
-			peer = cmp.Or(peer, j.otherMaster(a.Instance))
+			peer = cmp.Or(peer, j.otherMaster(instance))
 		case isWitness && slices.ContainsFunc(g.Nodes, ownsAsBackup):
 			peer = "a VRRP router"
 		default:

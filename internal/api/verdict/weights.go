@@ -2,6 +2,7 @@ package verdict
 
 import (
 	"fmt"
+	"math/big"
 	"slices"
 
 	"github.com/raftvip/raftvip/internal/api"
@@ -35,12 +36,9 @@ type weighted struct {
 }
 
 func (j *judge) rankOf(g api.Group, node string) rank {
-	r, listed := rank{node: node}, make(map[string]bool)
-	for i := range g.Addresses {
-		listed[g.Addresses[i].Instance] = true
-	}
+	r := rank{node: node}
 	for _, in := range j.member(node).Checks {
-		if !listed[in.Name] && !includes(g, in.Name) {
+		if !j.includes(g, in.Name) {
 			continue
 		}
 		r.priority, r.effective = r.priority+in.Healthy(), r.effective+in.Effective
@@ -66,14 +64,18 @@ func (j *judge) rankOf(g api.Group, node string) rank {
 
 // decides reports whether the failure of the check with index i can use up a lead, alone or as the last of several.
 func decides(checks []weighted, i, lead int) bool {
-	sums := make([]bool, lead+1) // what the other checks can cost without a move
-	sums[0] = true
+	sums, shifted := big.NewInt(1), new(big.Int) // a bit for each sum that the other checks can cost
 	for k, other := range checks {
-		for sum := lead; k != i && sum >= other.cost; sum-- {
-			sums[sum] = sums[sum] || sums[sum-other.cost]
+		if k != i && other.cost <= lead {
+			sums.Or(sums, shifted.Lsh(sums, uint(other.cost)))
 		}
 	}
-	return slices.Contains(sums[max(lead+1-checks[i].cost, 0):], true)
+	for sum := max(lead+1-checks[i].cost, 0); sum <= lead; sum++ {
+		if sums.Bit(sum) == 1 {
+			return true
+		}
+	}
+	return false
 }
 
 // weakChecks judges the checks of the preferred node. With equal priorities the owner stays, so a failure
@@ -92,8 +94,9 @@ func weakChecks(j *judge) {
 		slices.SortStableFunc(ranks, func(a, b rank) int { return b.priority - a.priority })
 		best, next := ranks[0], ranks[1]
 		lead := best.priority - next.priority
+		var byCost memo[int, bool]
 		for i, w := range best.checks {
-			if decides(best.checks, i, lead) {
+			if byCost.get(w.cost, func() bool { return decides(best.checks, i, lead) }) {
 				continue
 			}
 			p := j.Add(weakCheck, best.node, "%s can never move %s: its failure costs %s %d of priority, but %s is %d behind",
