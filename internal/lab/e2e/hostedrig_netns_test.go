@@ -107,7 +107,8 @@ func (s *hostedSite) split() (heal func()) {
 
 // cutUplink leaves the carrier.
 func (s *hostedSite) cutUplink(m *netlab.Machine) (repair func()) {
-	must(s.t, errors.Join(s.lab.CutBoth(m.Host, s.router), s.lab.CutBoth(m.Host, s.client)))
+	// In the opposite order, a database could confirm a write between the two cuts, and not replicate it.
+	must(s.t, errors.Join(s.lab.CutBoth(m.Host, s.client), s.lab.CutBoth(m.Host, s.router)))
 	return func() { must(s.t, errors.Join(s.lab.Join(m.Host, s.router), s.lab.Join(m.Host, s.client))) }
 }
 
