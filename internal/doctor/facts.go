@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/display"
 )
 
@@ -211,7 +212,7 @@ type Filter struct {
 const (
 	MaxNodes      = 64
 	maxInterfaces = 64
-	maxAddresses  = 2048
+	maxAddresses  = state.MaxAddresses
 	maxTexts      = 256
 	maxText       = display.MaxLine
 )

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/raftvip/raftvip/cluster/state"
 )
 
 func prefixes(texts ...string) []netip.Prefix {
@@ -46,6 +48,18 @@ func TestFactsValidate(t *testing.T) {
 		if f.Validate() == nil {
 			t.Errorf("%s: taken", name)
 		}
+	}
+}
+
+func TestFactsOfTheLargestSiteAreValid(t *testing.T) {
+	var s Subject
+	for i := range state.MaxAddresses {
+		s.VIPs = append(s.VIPs, VIP{Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{198, 18, byte(i >> 8), byte(i)}), 32), Link: "eth0"})
+	}
+	var f Facts
+	f.Interfaces, f.Others, f.Missing = s.choose([]Interface{eth0("10.0.0.1/24")})
+	if err := f.Validate(); err != nil || len(f.Interfaces[0].VIPs) != state.MaxAddresses {
+		t.Errorf("Validate() = %v with %d addresses, want nil with %d", err, len(f.Interfaces[0].VIPs), state.MaxAddresses)
 	}
 }
 
