@@ -163,6 +163,8 @@ type dialer struct {
 	local *localPrograms
 	to    netip.Addr
 	port  uint16
+	// slowAnswer is further patience after the handshake.
+	slowAnswer time.Duration
 }
 
 func (d dialer) String() string { return netip.AddrPortFrom(d.to, d.port).String() }
@@ -180,7 +182,7 @@ func (d dialer) dial(patience time.Duration) (conn net.Conn, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return conn, conn.SetDeadline(deadline)
+	return conn, conn.SetDeadline(deadline.Add(d.slowAnswer))
 }
 
 // lasting is dial without a deadline, for an http.Transport.

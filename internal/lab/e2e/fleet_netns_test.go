@@ -34,6 +34,8 @@ type fleet struct {
 	truth    *truthTally // nil until a truthWatch has been judged
 	// hasProvider means that a cloud provider moves the addresses.
 	hasProvider bool
+	// slowAnswer is that of the dialer in webClients.
+	slowAnswer time.Duration
 }
 
 // newFleet boots n machines. Tests run in parallel.

@@ -83,7 +83,7 @@ func (s largeSite) boot(t *testing.T) (f *fleet, lb1, lb2 *netlab.Machine) {
 	t.Cleanup(func() {
 		for _, m := range f.machines {
 			if t.Failed() {
-				journal, err := m.Must(context.WithoutCancel(f.ctx), "journalctl --no-pager -o short-precise -u raftvip | grep -v hook= | cut -c 8-300 | tail -n 100")
+				journal, err := m.Must(context.WithoutCancel(f.ctx), "journalctl --no-pager -o short-precise -u raftvip | grep -v -e hook= -e Entering -e 'addresses added' | cut -c 8-300 | tail -n 100")
 				t.Log(m.Name, err, journal)
 			}
 		}
@@ -135,11 +135,15 @@ func TestRestartCaseOfALargeSite(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f, lb1, _ := s.boot(t)
 			s.startRaftvip(f)
+			// Both daemons take the processors from HAProxy for about a second. undisturbed measures that stall, and judges the wait by it.
+			f.slowAnswer = 5 * time.Second
+			began := time.Now()
 			f.inPlace("the restart", s.clients(f), func() {
 				f.run(lb1, restartRaftvip)
 				time.Sleep(2 * inplace.Timeout)
 			})
 			f.wantRestart(lb1, wasContinued)
+			f.wantNoUpset(fmt.Sprintf("--since @%d", began.Unix()))
 			f.tells(lb1, "journalctl --no-pager -o short-precise -u raftvip | grep -e 'in place' -e 'last process' -e 'next process' -e Started | cut -c 1-200")
 			f.awaitHealthyPair()
 			s.awaitAddresses(f)
@@ -183,10 +187,16 @@ func TestMigrationCaseInPlaceOfALargeSiteOnOneProcessor(t *testing.T) {
 	}
 	f.there(clients, "")
 	s.awaitAddresses(f)
+	f.wantNoUpset("")
+}
+
+// wantNoUpset fails if a daemon has logged that it fell behind. filter has options of journalctl.
+func (f *fleet) wantNoUpset(filter string) {
+	f.t.Helper()
 	const upsets = "the lease has (returned|expired)|raising heartbeat_timeout|cannot speak VRRP"
 	for _, m := range f.machines {
-		if lines := f.run(m, "journalctl -u raftvip | grep -E -m 3 '"+upsets+"' | cut -c 1-300"); lines != "" {
-			t.Errorf("%s has fallen behind:\n%s", m.Name, lines)
+		if lines := f.run(m, "journalctl -u raftvip "+filter+" | grep -E -m 3 '"+upsets+"' | cut -c 1-300"); lines != "" {
+			f.t.Errorf("%s has fallen behind:\n%s", m.Name, lines)
 		}
 	}
 }

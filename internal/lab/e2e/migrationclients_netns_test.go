@@ -145,7 +145,7 @@ func serveStream(w http.ResponseWriter, r *http.Request) {
 
 // webClients returns a download, an upload, and a client that connects anew for each page of a machine.
 func (f *fleet) webClients(vip netip.Addr, of *netlab.Machine) []openClient {
-	via := dialer{from: f.lab.Client(0), to: vip, port: 80}
+	via := dialer{from: f.lab.Client(0), to: vip, port: 80, slowAnswer: f.slowAnswer}
 	stream := func(head string, send []byte, receive int) func() error {
 		conn := get[net.Conn](f.t)(via.dial(time.Minute))
 		f.t.Cleanup(func() { conn.Close() })
