@@ -47,7 +47,9 @@ func enlarge(st *api.Status, n int) {
 		m.MasterHooks = forEach(m.MasterHooks, n, func(h *api.MasterHook, i int) { rename(&h.Name, i) })
 		m.Announcers = forEach(m.Announcers, n, func(a *api.Announcer, i int) { rename(&a.Instance, i) })
 		m.Claims = forEach(m.Claims, n, func(c *api.Claim, i int) { c.Address, c.Seen = ip(i, 0), fmt.Sprint(c.Seen, i) })
-		m.Foreign = forEach(m.Foreign, n, func(f *api.ForeignCopy, i int) { f.Prefix, f.Why = netip.PrefixFrom(ip(i, 0), 32), fmt.Sprint(f.Why, i) })
+		m.Foreign = forEach(m.Foreign, n, func(f *api.ForeignCopy, i int) {
+			f.Prefix, f.Why = netip.PrefixFrom(ip(i, 0), 32), fmt.Sprint(f.Why, i)
+		})
 	}
 	for k := range st.Groups {
 		g := &st.Groups[k]
