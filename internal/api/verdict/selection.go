@@ -21,7 +21,7 @@ func selectors(j *judge) {
 		for _, t := range j.selectorsIn(g, g.Owner) {
 			switch {
 			case t.Failing():
-				p := j.Add(ownerUnselected, g.Owner, "%s serves %s without having the role: %s %s fails there", g.Owner, named(g.Addresses), t.Kind, t.Name)
+				p := j.Add(ownerUnselected, g.Owner, "%s serves %s without having the role: %s %s fails there", g.Owner, subjectOf(g), t.Kind, t.Name)
 				p.Groups, p.Fix = []string{g.Name}, j.separateFix(g)
 			case selectsAll(t.Name):
 				j.Add(allSelected, "", "%s %s should select the owner, but passes on every node", t.Kind, t.Name).Groups = []string{g.Name}

@@ -185,3 +185,11 @@ func named(all []api.Address) string {
 	}
 	return fmt.Sprintf("%s and %d more addresses", first, len(all)-1)
 }
+
+// subjectOf names a group's addresses, or its instances if it has no address.
+func subjectOf(g api.Group) string {
+	if len(g.Addresses) == 0 {
+		return strings.Join(g.Addressless, ", ")
+	}
+	return named(g.Addresses)
+}

@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -16,5 +17,32 @@ func TestRoutedStandbyMayGetClientsOnlyInTheHooksFirstMinute(t *testing.T) {
 		if Judge(&st, time.Now(), nil); codesOf(st) != want {
 			t.Errorf("while the hook is %s, the problems are %q, want %q", phase, codesOf(st), want)
 		}
+	}
+}
+
+// A hosted server's instance has no address. A panic here would end the daemon on every node.
+func TestEachFaultOfAnInstanceWithoutAddressesIsJudged(t *testing.T) {
+	now := time.Now()
+	want := map[string]string{
+		"weak-check":       "script chk can never move web: ",
+		"owner-unselected": "lb1 serves web without having the role: ",
+	}
+	for _, c := range statusCases(now) {
+		st := healthy()
+		c.change(&st)
+		for i := range st.Groups {
+			st.Groups[i].Addresses, st.Groups[i].Addressless = nil, []string{"web"}
+		}
+		for i := range st.VRRP {
+			st.VRRP[i].Addresses = nil
+		}
+		Judge(&st, now, nil)
+		if text, named := want[c.codes]; named && (codesOf(st) != c.codes || !strings.HasPrefix(st.Problems[0].Text, text)) {
+			t.Errorf("Judge found %v, want %s: %s", st.Problems, c.codes, text)
+		}
+		delete(want, c.codes)
+	}
+	if len(want) > 0 {
+		t.Errorf("no case has the problems %v", want)
 	}
 }

@@ -100,7 +100,7 @@ func weakChecks(j *judge) {
 				continue
 			}
 			p := j.Add(weakCheck, best.node, "%s can never move %s: its failure costs %s %d of priority, but %s is %d behind",
-				w.name, named(g.Addresses), best.node, w.cost, next.node, lead)
+				w.name, subjectOf(g), best.node, w.cost, next.node, lead)
 			p.Groups = []string{g.Name}
 			p.Fix = hint.Run(fmt.Sprintf("give it weight -%d on all nodes, or no weight, and run", min(lead/w.instances+weightMargin, maxWeight)), "raftvip reload")
 			if w.ignored {
