@@ -16,7 +16,8 @@ import (
 func (d *Daemon) openServer() {
 	c := server.Config{
 		Host: d.env.Inspector, Daemon: serverDaemon{d}, File: serverFile{d.file, d}, Observers: d.observers,
-		Resolver: d.resolver, Links: d.kernel.Links, Checks: d.checks, Connections: d.connections, Services: d.services, Turn: d.runners.Turn, Knocker: d.knocker,
+		Resolver: d.resolver, Links: d.kernel.Links, Checks: d.checks, Connections: d.connections, Services: d.services, Knocker: d.knocker,
+		Turn: d.runners.Turn, Resuming: d.runners.Resuming,
 		ListenPage: d.env.Network.ListenPage, Program: d.settings.Program, Started: d.started, Log: d.log,
 	}
 	if d.member == nil {

@@ -122,9 +122,10 @@ type Config struct {
 	// Connections, Services and Knocker are nil on a witness.
 	Connections *connections.Service
 	Services    *service.Tracker
-	// Turn is that of grouprunner.Set.
-	Turn    func(api.Service) (after string, early bool)
-	Knocker *knock.Knocker
+	// Turn and Resuming are those of grouprunner.Set.
+	Turn     func(api.Service) (after string, early bool)
+	Resuming func() bool
+	Knocker  *knock.Knocker
 	// ListenPage opens a port for the status page. It is nil on a shared witness.
 	ListenPage func(address string) (net.Listener, error)
 	// Tiebreaker is nil on a shared witness.
@@ -229,7 +230,8 @@ func (srv *Server) buildCommands(c Config, v *view.View, changing *wait.Mutex) {
 	srv.Recovery = &commands.Recovery{Node: node, View: v, Forward: fw, Changing: changing, File: c.File, Started: c.Started}
 	srv.Settings = &commands.Settings{Node: node, View: v, Forward: fw, Cloud: srv.Cloud, Transfers: srv.Transfers, Services: c.Services, ListenPage: c.ListenPage}
 	srv.Tracking = &commands.Tracking{
-		Node: node, View: v, Forward: fw, Status: srv.Status, Cloud: srv.Cloud, Turn: c.Turn, Services: c.Services, Connections: c.Connections, Knocker: c.Knocker,
+		Node: node, View: v, Forward: fw, Status: srv.Status, Cloud: srv.Cloud, Turn: c.Turn, Resuming: c.Resuming,
+		Services: c.Services, Connections: c.Connections, Knocker: c.Knocker,
 	}
 }
 

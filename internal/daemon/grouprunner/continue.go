@@ -28,6 +28,8 @@ type predecessor struct {
 	// kept is set if this process has taken the addresses over in time, and over when none of them is carried any
 	// more. gone is set when those that no group lists have left the kernel too.
 	kept, over, gone atomic.Bool
+	// settled is set when AwaitSuccessors has returned.
+	settled atomic.Bool
 }
 
 // Continue makes the set take over from the process that has left a note. The kernel must carry its addresses.
@@ -137,8 +139,12 @@ func (s *Set) AwaitSuccessors(ctx context.Context) {
 	p := s.restart.before
 	for boottime.Now() < p.Until && !s.allCarried(s.couldHandOver) && wait.Sleep(ctx, resumePoll) == nil {
 	}
+	p.settled.Store(true)
 	s.SetRestart(false, false)
 }
+
+// Resuming reports whether this process continues another, and may not know its successors yet.
+func (s *Set) Resuming() bool { return s.restart.before != nil && !s.restart.before.settled.Load() }
 
 func (s *Set) allCarried(holds func(*Runner, inplace.Tenure) bool) bool {
 	for id, tenure := range s.restart.before.Tenures {

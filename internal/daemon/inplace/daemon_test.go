@@ -150,16 +150,39 @@ func serviceRestartDrains(t *testing.T, after time.Duration, files ...string) {
 		s.restart(s.owner)
 		time.Sleep(after)
 		s.owner.Units.BeginStop(haproxy)
-		for range 300 {
-			stop := dt.Must[api.ServiceStop](s.owner, api.PathServiceStop, api.ServiceStopRequest{Service: haproxy})
-			if !stop.Moving && !stop.Draining {
-				s.t.Fatalf("the service may stop while %v owns and a connection is open", s.Owner(dt.VIP))
-			}
-			time.Sleep(10 * time.Millisecond)
+		s.wantDrainingStop()
+	})
+}
+
+// wantDrainingStop fails unless the stop of the owner's service waits, first for a hand-over, and then for its connection.
+func (s site) wantDrainingStop() {
+	s.t.Helper()
+	for range 300 {
+		stop := dt.Must[api.ServiceStop](s.owner, api.PathServiceStop, api.ServiceStopRequest{Service: haproxy})
+		if !stop.Moving && !stop.Draining {
+			s.t.Fatalf("the service may stop while %v owns and a connection is open", s.Owner(dt.VIP))
 		}
-		if got, gap := s.Owner(dt.VIP), s.LongestGap(); got != s.standby || gap > dt.Heartbeat {
-			t.Errorf("%v owns after a gap of %v, want a hand-over", got, gap)
+		time.Sleep(10 * time.Millisecond)
+	}
+	if got, gap := s.Owner(dt.VIP), s.LongestGap(); got != s.standby || gap > dt.Heartbeat {
+		s.t.Errorf("%v owns after a gap of %v, want a hand-over", got, gap)
+	}
+}
+
+// The next process answers before it has a report of its peer, and so before it knows a successor.
+func TestServiceStopDuringTheStartDrains(t *testing.T) {
+	const drains = "drain_connections 20"
+	build := func(_ *testing.T, w *dt.World) {
+		for _, m := range w.Start(file(150, tracks, drains), file(100, tracks, drains)) {
+			m.Units.Set(haproxy, true)
 		}
+	}
+	run(t, build, func(s site) {
+		s.owner.Connect(dt.VIP)
+		s.leave(s.owner)
+		s.owner.Start()
+		s.owner.Units.BeginStop(haproxy)
+		s.wantDrainingStop()
 	})
 }
 

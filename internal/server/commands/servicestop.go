@@ -17,6 +17,9 @@ func (tk *Tracking) ServiceStop(ctx context.Context, in api.ServiceStopRequest) 
 	if tk.Services == nil {
 		return out, nil
 	}
+	// A process that continues another may know neither the tracked services nor a successor yet.
+	out.Moving = tk.Resuming()
+
 	tk.Services.Refresh() // the request may have overtaken the event of the marker
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

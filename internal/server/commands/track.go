@@ -27,8 +27,9 @@ type Tracking struct {
 	Forward *forward.Forwarder
 	Status  *status.Reporter
 	Cloud   *Cloud
-	// Turn is that of grouprunner.Set. A witness has none of these.
+	// Turn and Resuming are those of grouprunner.Set. A witness has none of these.
 	Turn        func(api.Service) (after string, early bool)
+	Resuming    func() bool
 	Services    *service.Tracker
 	Connections *connections.Service
 	Knocker     *knock.Knocker
