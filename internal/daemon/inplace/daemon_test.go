@@ -177,12 +177,43 @@ func TestServiceStopDuringTheStartDrains(t *testing.T) {
 			m.Units.Set(haproxy, true)
 		}
 	}
-	run(t, build, func(s site) {
-		s.owner.Connect(dt.VIP)
+	t.Run("the marker goes afterwards", func(t *testing.T) {
+		run(t, build, func(s site) {
+			s.owner.Connect(dt.VIP)
+			s.leave(s.owner)
+			s.owner.Start()
+			s.owner.Units.BeginStop(haproxy)
+			s.wantDrainingStop()
+		})
+	})
+	t.Run("the marker has gone, and systemd is slow", func(t *testing.T) {
+		run(t, build, func(s site) {
+			s.owner.Connect(dt.VIP)
+			s.leave(s.owner)
+			s.owner.Units.AnswerAfter(time.Second)
+			s.owner.Units.BeginStop(haproxy)
+			s.owner.Start()
+			s.wantDrainingStop()
+		})
+	})
+}
+
+// With a master hook under routed, a restart of the service moves nothing for 2 s. A wait would use up that time.
+func TestRoutedServiceRestartDuringTheStartDoesNotWait(t *testing.T) {
+	run(t, hosted, func(s site) {
+		for _, m := range s.Machines {
+			m.Units.Set(haproxy, true)
+		}
+		dt.Must[api.Done](s.owner, api.PathTrack, api.TrackRequest{Service: haproxy, Tracked: true})
+		time.Sleep(20 * time.Second)
 		s.leave(s.owner)
+		s.standby.PowerOff() // the next process then goes on waiting for a successor
 		s.owner.Start()
-		s.owner.Units.BeginStop(haproxy)
-		s.wantDrainingStop()
+		time.Sleep(500 * time.Millisecond)
+		s.owner.Units.BeginRestart(haproxy)
+		if stop := dt.Must[api.ServiceStop](s.owner, api.PathServiceStop, api.ServiceStopRequest{Service: haproxy}); stop != (api.ServiceStop{}) {
+			t.Errorf("the restart waits for %+v, want no wait", stop)
+		}
 	})
 }
 

@@ -17,14 +17,13 @@ func (tk *Tracking) ServiceStop(ctx context.Context, in api.ServiceStopRequest) 
 	if tk.Services == nil {
 		return out, nil
 	}
-	// A process that continues another may know neither the tracked services nor a successor yet.
-	out.Moving = tk.Resuming()
-
+	// A process that has just started may not know the tracked services, their state or a successor yet.
+	unsure, outwaits := tk.Resuming(), false
 	tk.Services.Refresh() // the request may have overtaken the event of the marker
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if !slices.Contains(tk.View.TrackedServices(), in.Service) {
-		return out, nil
+		return api.ServiceStop{Moving: unsure}, nil
 	}
 	// The turn is read before and after the rest, so that no change of another node's report falls between them.
 	takeTurn := func() {
@@ -38,11 +37,13 @@ func (tk *Tracking) ServiceStop(ctx context.Context, in api.ServiceStopRequest) 
 		}
 		if service.OutwaitsRestart(t.State().Instances, tk.View.File(), tk.Node.LastKnownState())(in.Service) {
 			tk.Services.Explain(ctx, in.Service) // a restart moves nothing
+			outwaits = true
 		}
 		if view := t.Owner.View(); !view.Owning && !t.Raft.Status().Leading {
 			serves := !tk.Services.States([]string{in.Service}, nil)[0].Failed()
 			out.Delivering = out.Delivering || serves && tk.Cloud.awaitsProvider(t, confirmedOrFailed)
 		} else if !view.Postponed {
+			unsure = unsure || tk.Services.States([]string{in.Service}, nil)[0].Checking
 			down := health.GroupReport{Services: tk.Services.Ranking(t.State().Instances)}.Failures().Down()
 			out.Moving = out.Moving || slices.ContainsFunc(tk.View.Electable(t, t.Raft), func(n policy.Node) bool {
 				eligible, _ := policy.Eligible(n)
@@ -57,6 +58,7 @@ func (tk *Tracking) ServiceStop(ctx context.Context, in api.ServiceStopRequest) 
 			}
 		}
 	}
+	out.Moving = out.Moving || unsure && !outwaits // that wait would use up the time that a restart may take
 	if takeTurn(); !out.Moving {
 		tk.Services.Explain(ctx, in.Service)
 	}
