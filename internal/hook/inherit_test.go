@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/testutil"
 )
 
@@ -50,6 +51,25 @@ func TestInheritedStateRunsNoHook(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The follower's goroutine can look between Hooks.takeInherited and the first update.
+func TestInheritedFailureMayComeBeforeTheFirstState(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		b := newBench(t, at(0, 0))
+		f, now := newFollower(b.Hooks), Present{Subject: Subject{Instance, "B"}, State: Master, Hooks: hooksOf("B")}
+		f.inherited.Store(&inherited{done{}.in(now), map[string]script.Result{now.Hooks.Master.Keyword: {Exited: true, Status: 1}}})
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan struct{})
+		go func() { defer close(ended); f.follow(ctx, ctx, ctx) }()
+		time.Sleep(time.Second)
+		f.update(now)
+		time.Sleep(time.Second)
+		b.want("1s B master")
+		cancel()
+		<-ended
+		b.end()
+	})
 }
 
 func TestStopBesideAnotherProgramRunsNoHook(t *testing.T) {
