@@ -179,7 +179,7 @@ func (f *follower) catchUp(running, ctx, final context.Context, at *course) (goe
 		default:
 		}
 		now := f.nextState(first)
-		if ran := f.inherited.Load(); first && ran != nil && now.State != Unknown { // it is stored just before the first state
+		if ran := f.inherited.Load(); first && ran != nil && now.State != Unknown { // takeInherited runs just before the first update
 			d = ran.done
 			f.advance(now, func(p *progress) { maps.Copy(p.failures, ran.failures) })
 		}
