@@ -24,6 +24,7 @@ func liveHeapKiB() int {
 func TestHeapOfAPairLevelsOff(t *testing.T) {
 	const (
 		roundsToFill = 300
+		keptStates   = 32 // as in cluster/state
 		// net/http keeps a spent waiter of 1 KiB for each node whose last dial has failed.
 		slackKiB = 2 * roundsToFill
 	)
@@ -47,6 +48,12 @@ func TestHeapOfAPairLevelsOff(t *testing.T) {
 				other.Start()
 			}
 			w.AwaitHealthy(all...)
+			// A node keeps each of its last states until a report has needed the hash. A burst of changes
+			// leaves megabytes of them, by chance, and these single changes push them out.
+			for i := range keptStates {
+				daemontest.Must[api.Done](lasting, api.PathDrain, api.DrainRequest{Node: other.Name, Drained: i%2 == 0})
+				time.Sleep(10 * time.Second)
+			}
 			time.Sleep(time.Minute)
 			return liveHeapKiB()
 		}
