@@ -3,13 +3,17 @@ package e2e
 import (
 	"errors"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
 // This file has the one excuse of a migration's clients. Linux drops what an interface sends while it adds or deletes a qdisc.
@@ -74,4 +78,22 @@ func (q *qdiscChanges) explain(began time.Time, err error, within time.Duration)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return slices.ContainsFunc(q.times, func(at time.Time) bool { return at.Sub(began).Abs() <= within })
+}
+
+// No machine of this lab has the address, so each handshake is lost.
+func TestQdiscExcusesTheHandshakeOfEachClient(t *testing.T) {
+	host := netlab.ForTest(t, netlab.Options{Nodes: 1, Subnet4: netip.PrefixFrom(documentedVIP, 24).Masked()}).Client(0)
+	for _, c := range []openClient{
+		pageClient(dialer{from: host, to: documentedVIP, port: 80}, nil, 0),
+		{name: "a writer to Redis", step: (&redisClient{host: host}).request},
+	} {
+		began := time.Now()
+		changes, err := qdiscChanges{times: []time.Time{began}}, c.step()
+		if !changes.explain(began, err, qdiscMoment) {
+			t.Errorf("%s: a change at the start of the handshake does not excuse %v", c.name, err)
+		}
+		if changes.explain(began.Add(2*qdiscMoment), err, qdiscMoment) {
+			t.Errorf("%s: an earlier change excuses %v", c.name, err)
+		}
+	}
 }

@@ -121,8 +121,11 @@ func (c *redisClient) send(commands ...string) (string, error) {
 func (c *redisClient) request() error {
 	name := time.Now().Format("15:04:05.000000000")
 	replies, err := c.send("SET "+name+" 1", "INFO server")
-	if err != nil || !strings.HasPrefix(replies, "+OK") {
-		return fmt.Errorf("SET: %.60q, %v", replies, err)
+	if err != nil {
+		return fmt.Errorf("SET: %.60q, %w", replies, err)
+	}
+	if !strings.HasPrefix(replies, "+OK") {
+		return fmt.Errorf("SET: %.60q", replies)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
