@@ -157,6 +157,13 @@ func serviceRestartDrains(t *testing.T, after time.Duration, files ...string) {
 // wantDrainingStop fails unless the stop of the owner's service waits, first for a hand-over, and then for its connection.
 func (s site) wantDrainingStop() {
 	s.t.Helper()
+	// Start returns before the daemon opens its control socket.
+	for range 1000 {
+		if _, err := dt.Call[api.ServiceStop](s.owner, api.PathServiceStop, api.ServiceStopRequest{Service: "untracked"}); !errors.Is(err, api.ErrNoDaemon) {
+			break
+		}
+		time.Sleep(time.Millisecond)
+	}
 	for range 300 {
 		stop := dt.Must[api.ServiceStop](s.owner, api.PathServiceStop, api.ServiceStopRequest{Service: haproxy})
 		if !stop.Moving && !stop.Draining {
