@@ -78,8 +78,10 @@ type byPacemaker struct{}
 
 func (byPacemaker) name() string { return servedPacemaker }
 
+// ready limits crmadmin, which sometimes hangs although the pair is healthy.
 func (byPacemaker) ready() string {
-	return `sleep 0.5; test "$(crm_resource --locate --quiet --resource balancers | wc -l)" = 2 && crmadmin --quiet --status "$(crmadmin --quiet --dc_lookup)" 2>&1 | grep -q S_IDLE`
+	return `sleep 0.5; test "$(crm_resource --locate --quiet --resource balancers | wc -l)" = 2 &&
+		dc=$(timeout 2 crmadmin --quiet --dc_lookup) && timeout 2 crmadmin --quiet --status "$dc" 2>&1 | grep -q S_IDLE`
 }
 
 func (byPacemaker) start(ctx context.Context, _ *netlab.Lab, machines []*netlab.Machine) error {
