@@ -240,9 +240,10 @@ func TestRestartCaseOfASignal(t *testing.T) {
 	})
 }
 
-func TestRestartCaseOfThePreviousRelease(t *testing.T) {
+// TestRestartCaseBeside110 needs a release that cannot restart in place.
+func TestRestartCaseBeside110(t *testing.T) {
 	binary(t)
-	older := get[string](t)(previousRelease())
+	older := get[string](t)(release110())
 	replace := func(s restartSite, m *netlab.Machine) {
 		must(t, m.Install(older, "/usr/sbin/raftvip.new", 0o755))
 		s.run(m, "mv /usr/sbin/raftvip.new /usr/sbin/raftvip")

@@ -12,10 +12,11 @@ import (
 )
 
 // TestMigrationCaseOfARestore loses both machines of a migrated pair, and follows docs/recovery.md on two new ones.
-// The previous release makes the backup.
+// 1.1.0 makes the backup.
 func TestMigrationCaseOfARestore(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
-	buildFor(t, byPrevious)
+	binary(t)
+	older := get[string](t)(release110())
 	all := newFleet(t, 4)
 	must(t, all.lab.RouteVia(all.ctx, all.lab.Client(0)))
 	old, fresh := *all, *all
@@ -30,7 +31,7 @@ func TestMigrationCaseOfARestore(t *testing.T) {
 		must(t, m.WriteFile(hook, "#!/bin/sh\necho $3 >/run/state\n", 0o755))
 	}
 	old.runAll("systemctl stop raftvip && rm /usr/sbin/raftvip") // a file that runs cannot be written
-	old.distribute(get[string](t)(previousRelease()), "/usr/sbin/raftvip")
+	old.distribute(older, "/usr/sbin/raftvip")
 	for i, m := range old.machines {
 		giveScripts(m)
 		in := Instance{Name: "VI_1", VRID: 51, Priority: 150 - 50*i, AdvertInt: "1", VIPs: []netip.Addr{documentedVIP}, More: []string{"track_script {", "alive", "}", "notify " + hook}}

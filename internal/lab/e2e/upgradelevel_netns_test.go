@@ -5,10 +5,7 @@ package e2e
 import (
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -18,25 +15,10 @@ import (
 	"github.com/raftvip/raftvip/internal/testutil/netlab"
 )
 
-// The founder is 0.4.0. The previous release leaves its clusters at their level until a later feature is used.
-const (
-	founderCommit = "55039196"
-	founderLevel  = 9
-)
+// The founder is 0.4.0. 1.1.0 leaves its clusters at their level until a later feature is used.
+const founderLevel = 9
 
-// founderRelease builds the founder. Call binary first.
-var founderRelease = sync.OnceValues(func() (string, error) {
-	dir := filepath.Join(built.dir, "founder")
-	if _, err := os.Stat(filepath.Join(dir, "raftvip")); err == nil { // see EnvBuildDir
-		return filepath.Join(dir, "raftvip"), nil
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", err
-	}
-	return buildCommit(dir, founderCommit, "./cmd/raftvip")
-})
-
-// An oldCluster is one that the founder has made, and that the previous release runs below state.BaseLevel.
+// An oldCluster is one that the founder has made, and that 1.1.0 runs below state.BaseLevel.
 type oldCluster struct {
 	*Cluster
 	t        *testing.T
@@ -46,16 +28,17 @@ type oldCluster struct {
 // requireOldReleases builds the programs before the parallel tests, which a compiler would stall.
 func requireOldReleases(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
-	buildFor(t, byPrevious)
-	get[string](t)(founderRelease())
+	binary(t)
+	get[string](t)(release110())
+	get[string](t)(release040())
 }
 
-// foundOld calls found with the founder on all nodes. It then stops them all, and starts the previous release.
+// foundOld calls found with the founder on all nodes. It then stops them all, and starts 1.1.0.
 func foundOld(t *testing.T, c *Cluster, found func()) oldCluster {
 	t.Helper()
-	old := oldCluster{c, t, get[string](t)(previousRelease())}
+	old := oldCluster{c, t, get[string](t)(release110())}
 	for _, n := range c.Nodes {
-		n.binary, n.Env = get[string](t)(founderRelease()), []string{"RAFTVIP_RT_PRIORITY=1"}
+		n.binary, n.Env = get[string](t)(release040()), []string{"RAFTVIP_RT_PRIORITY=1"}
 	}
 	found()
 	for _, n := range slices.Backward(c.Nodes) {
@@ -100,9 +83,9 @@ func (c oldCluster) agreeOn(level int) {
 	}
 }
 
-// TestUpgradedPairRisesBesideThePreviousRelease: the upgraded owner raises the level while its peer runs the
-// previous release. That peer then takes over, and both go back.
-func TestUpgradedPairRisesBesideThePreviousRelease(t *testing.T) {
+// TestUpgradedPairRisesBeside110: the upgraded owner raises the level while its peer runs
+// 1.1.0. That peer then takes over, and both go back.
+func TestUpgradedPairRisesBeside110(t *testing.T) {
 	requireOldReleases(t)
 	p := newPair(t, pairSetup{gateway: true})
 	c := foundOld(t, p.Cluster, func() { p.form("lan") })
@@ -120,7 +103,7 @@ func TestUpgradedPairRisesBesideThePreviousRelease(t *testing.T) {
 	}
 
 	restart(p.a, p.binary)
-	run(t, p.b, "set", "--status-page", "node:7356") // the previous release demands level 11 for this
+	run(t, p.b, "set", "--status-page", "node:7356") // 1.1.0 demands level 11 for this
 	restart(p.b, p.binary)
 	restart(p.a, c.previous)
 	restart(p.b, c.previous)
@@ -134,9 +117,9 @@ func TestUpgradedPairRisesBesideThePreviousRelease(t *testing.T) {
 	c.agreeOn(state.BaseLevel)
 }
 
-// TestUpgradedVotersRiseBesideThePreviousRelease: while a node is down, the level stays, and an upgraded leader
-// commits changes that the previous release would refuse there. That release has to apply them, and to lead with them.
-func TestUpgradedVotersRiseBesideThePreviousRelease(t *testing.T) {
+// TestUpgradedVotersRiseBeside110: while a node is down, the level stays, and an upgraded leader
+// commits changes that 1.1.0 would refuse there. That release has to apply them, and to lead with them.
+func TestUpgradedVotersRiseBeside110(t *testing.T) {
 	requireOldReleases(t)
 	all := newCluster(t, setup{nodes: 3})
 	c := foundOld(t, all, func() {
@@ -199,7 +182,7 @@ func TestUpgradedVotersRiseBesideThePreviousRelease(t *testing.T) {
 	}
 
 	lead(second)
-	restart(first, c.binary, founderLevel) // the previous release leads, and raises nothing
+	restart(first, c.binary, founderLevel) // 1.1.0 leads, and raises nothing
 	c.stop(third)
 	netlab.MustWait(t, 30*time.Second, "the last report of "+third.Name+" to be stale", func() error {
 		if age := status(t, first).Nodes[2].ReportAge; age <= cluster.LostAfter.Seconds() {
@@ -208,7 +191,7 @@ func TestUpgradedVotersRiseBesideThePreviousRelease(t *testing.T) {
 		return nil
 	})
 	lead(first)
-	run(t, first, "set", "--status-page", "node:7356") // the previous release demands level 11 for this
+	run(t, first, "set", "--status-page", "node:7356") // 1.1.0 demands level 11 for this
 	run(t, first, "tiebreak", "set", "owner")
 	run(t, first, "vip", "add", added.String()+"/24@eth0", "--instance", "added")
 	run(t, first, "service", "track", "--force", "haproxy")
