@@ -2,12 +2,6 @@
 
 package e2e
 
-import (
-	"os"
-	"path/filepath"
-	"sync"
-)
-
 // This file builds the releases that a test needs for their own behaviour, whichever release is the previous one.
 
 var (
@@ -17,14 +11,5 @@ var (
 
 // releaseAt returns a function that builds the raftvip of a commit once. Call binary before that function.
 func releaseAt(commit string) func() (string, error) {
-	return sync.OnceValues(func() (string, error) {
-		dir := filepath.Join(built.dir, commit)
-		if _, err := os.Stat(filepath.Join(dir, "raftvip")); err == nil { // see EnvBuildDir
-			return filepath.Join(dir, "raftvip"), nil
-		}
-		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return "", err
-		}
-		return buildCommit(dir, commit, "./cmd/raftvip")
-	})
+	return builtOnce(commit, func(dir string) (string, error) { return buildCommit(dir, commit, "./cmd/raftvip") })
 }
