@@ -9,10 +9,9 @@ import (
 
 // TestFailoverDuringARollingUpgrade kills the owner of three voters while their versions are mixed.
 // Each time the two survivors run different versions, and each version has to win once.
-func TestFailoverDuringARollingUpgrade(t *testing.T) {
-	netlab.Require(t, netlab.Deploy)
-	binary(t)
-	previous := get[string](t)(previousRelease()) // before the parallel tests, which a compiler would stall
+func TestFailoverDuringARollingUpgrade(t *testing.T) { fromEachRelease(t, failOverBetweenVersions) }
+
+func failOverBetweenVersions(t *testing.T, previous string) {
 	c := newCluster(t, setup{nodes: 3})
 	for _, n := range c.Nodes {
 		n.binary = previous

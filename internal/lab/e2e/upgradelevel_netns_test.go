@@ -18,6 +18,9 @@ import (
 // The founder is 0.4.0. 1.1.0 leaves its clusters at their level until a later feature is used.
 const founderLevel = 9
 
+// release040 builds the founder. Call binary first.
+var release040 = builtOnce("0.4.0", func(dir string) (string, error) { return buildCommit(dir, "55039196", "./cmd/raftvip") })
+
 // An oldCluster is one that the founder has made, and that 1.1.0 runs below state.BaseLevel.
 type oldCluster struct {
 	*Cluster
