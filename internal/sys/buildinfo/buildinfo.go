@@ -5,7 +5,7 @@ import "runtime/debug"
 
 // Version is in the source, so that every way to build has it. The Makefile reads it for the packages.
 // A release candidate has "-rc.N". Between two releases or candidates, it is the next one's version with "-dev".
-const Version = "1.2.0"
+const Version = "1.3.0-dev"
 
 // commit is set by the Makefile, which builds without Go's own record of the checkout.
 var commit string
