@@ -30,15 +30,6 @@ type cabling struct{ twoCards, tracked bool }
 
 func (c cabling) String() string { return fmt.Sprintf("twoCards=%v,tracked=%v", c.twoCards, c.tracked) }
 
-// leastControl is the lowest cost of a cable that counts for the previous release. With the heartbeats on their own card, that release
-// notices an untracked link by a poll, after 0 to 1 s. Its best trial is thus chance, and this build always waits one timeout.
-func (c cabling) leastControl() time.Duration {
-	if c.twoCards && !c.tracked {
-		return switchedTimeout
-	}
-	return 0
-}
-
 var cablings = []cabling{{false, false}, {false, true}, {true, false}, {true, true}}
 
 func newSwitchedPair(t *testing.T, c cabling, by manager) switchedPair {
@@ -142,7 +133,7 @@ func (p switchedPair) cableCosts() time.Duration {
 	return slices.Min(gaps)
 }
 
-// The previous release is the control for the cost of a cable. It loses the connection.
+// The previous release is the control for the cost of a cable.
 func TestCardsConnectionOutlastsTheSwitchAndACableCostsNoMore(t *testing.T) {
 	netlab.Require(t, netlab.Deploy)
 	buildFor(t, byPrevious)
@@ -159,7 +150,7 @@ func TestCardsConnectionOutlastsTheSwitchAndACableCostsNoMore(t *testing.T) {
 				control := netlab.StartControl(0)
 				defer control.Stop()
 				if cost := p.cableCosts(); by == byPrevious {
-					before = max(cost, c.leastControl())
+					before = cost
 				} else {
 					within(t, "the cable", cost, before+150*time.Millisecond, control.Max())
 				}
