@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"net/netip"
 	"os"
 	"slices"
@@ -236,8 +237,8 @@ func TestNetlinkErrorRepliesAreParsed(t *testing.T) {
 }
 
 // members returns how many of the solicited-node groups ff02::1:ff05:x a link of
-// that name is in.
-func members(t *testing.T, link string) int {
+// that name is in, with that many users each.
+func members(t *testing.T, link, users string) int {
 	t.Helper()
 	b, err := os.ReadFile("/proc/net/igmp6")
 	if err != nil {
@@ -245,7 +246,7 @@ func members(t *testing.T, link string) int {
 	}
 	n := 0
 	for line := range strings.Lines(string(b)) {
-		if f := strings.Fields(line); len(f) > 2 && f[1] == link && strings.HasPrefix(f[2], "ff0200000000000000000001ff05") {
+		if f := strings.Fields(line); len(f) > 3 && f[1] == link && strings.HasPrefix(f[2], "ff0200000000000000000001ff05") && f[3] == users {
 			n++
 		}
 	}
@@ -281,37 +282,37 @@ func TestNetnsMulticastGroupsOutliveManyAddresses(t *testing.T) {
 		}
 		return changes
 	}
-	joined := func(n int) {
+	// The kernel joins in a worker. Each step waits for that, because an earlier deletion would end
+	// the linger's membership.
+	joined := func(once, twice int) {
 		t.Helper()
-		for range 200 {
-			if members(t, "d0") == n {
-				return
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
-		t.Fatalf("member of %d groups, want %d", members(t, "d0"), n)
+		testutil.Eventually(t, fmt.Sprintf("%d groups with one user, and %d with two", once, twice), func() bool {
+			return members(t, "d0", "1") == once && members(t, "d0", "2") == twice
+		})
 	}
 	must(h.Change(change(AddAddress, 3)))
-	joined(3)
+	joined(3, 0)
 	must(h.Change(change(DeleteAddress, 3)))
-	joined(0)
-	for range 2 {
-		must(h.Change(change(AddAddress, 500)))
-		joined(500)
-		must(h.Change(change(DeleteAddress, 500)))
-		joined(500)
-	}
+	joined(0, 0)
+	must(h.Change(change(AddAddress, 500)))
+	joined(500, 0)
+	must(h.Change(change(DeleteAddress, 500)))
+	joined(500, 0)
+	must(h.Change(change(AddAddress, 500)))
+	joined(0, 500)
+	must(h.Change(change(DeleteAddress, 500)))
+	joined(500, 0)
 	if n := len(h.linger.socks); n != 3 {
 		t.Errorf("%d sockets, want 3", n)
 	}
 	h.linger.end() // as after a minute
-	joined(0)
+	joined(0, 0)
 	must(h.Change(change(AddAddress, 20)))
-	joined(20) // the kernel leaves also what it has not joined yet
+	joined(20, 0)
 	must(h.Change(change(DeleteAddress, 20)))
-	joined(20)
+	joined(20, 0)
 	h.linger.close()
-	joined(0)
+	joined(0, 0)
 	// A link that is gone is nothing to stumble over.
 	gone := change(DeleteAddress, 20)
 	for i := range gone {

@@ -33,7 +33,7 @@ type linger struct {
 	mu     sync.Mutex
 	socks  []int
 	joins  int // of the last socket
-	groups map[lingerGroup]bool
+	groups map[lingerGroup]int // the socket that has joined each
 	last   time.Time
 	timer  *time.Timer
 }
@@ -43,41 +43,70 @@ type lingerGroup struct {
 	ip   [16]byte
 }
 
+// set lets the socket fd join or leave the group.
+func (g lingerGroup) set(fd, option int) error {
+	return unix.SetsockoptIPv6Mreq(fd, unix.IPPROTO_IPV6, option, &unix.IPv6Mreq{Multiaddr: g.ip, Interface: uint32(g.link)})
+}
+
 // solicitedNode returns the multicast address to which neighbours send solicitations for addr.
 func solicitedNode(addr netip.Addr) [16]byte {
 	a := addr.As16()
 	return [16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff, 13: a[13], 14: a[14], 15: a[15]}
 }
 
-// before joins the groups of the IPv6 addresses that changes will delete. It ignores failures,
-// which only slow down a later takeover.
+// before prepares the groups for changes. It ignores failures, which only slow down a later
+// takeover.
 func (l *linger) before(changes []Change) {
-	var groups []lingerGroup
+	var deleted, added []lingerGroup
 	for _, c := range changes {
-		if c.Kind == DeleteAddress && c.Address.Prefix.Addr().Is6() {
-			groups = append(groups, lingerGroup{link: c.Link, ip: solicitedNode(c.Address.Prefix.Addr())})
+		ip := c.Address.Prefix.Addr()
+		if !ip.Is6() {
+			continue
 		}
-	}
-	if len(groups) == 0 {
-		return
+		if g := (lingerGroup{link: c.Link, ip: solicitedNode(ip)}); c.Kind == DeleteAddress {
+			deleted = append(deleted, g)
+		} else {
+			added = append(added, g)
+		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(groups) < lingerFrom && time.Since(l.last) > time.Second {
+	l.rejoin(added)
+	l.keep(deleted)
+}
+
+// rejoin renews the memberships of groups whose addresses are about to be added. It is called with
+// mu held.
+//
+// The kernel joins an address's group later, in a worker, but leaves it at the deletion even if the
+// worker has not run. That ends the linger's membership instead, unknown to its socket. Closing the
+// socket would then end the membership of the re-added address, and no neighbour could resolve it.
+func (l *linger) rejoin(groups []lingerGroup) {
+	for _, g := range groups {
+		if fd, ok := l.groups[g]; ok {
+			_ = g.set(fd, unix.IPV6_LEAVE_GROUP)
+			_ = g.set(fd, unix.IPV6_JOIN_GROUP)
+		}
+	}
+}
+
+// keep joins the groups of addresses that are about to be deleted. It is called with mu held.
+func (l *linger) keep(groups []lingerGroup) {
+	if len(groups) == 0 || len(groups) < lingerFrom && time.Since(l.last) > time.Second {
 		return
 	}
 	l.last = time.Now()
 	for _, g := range groups {
-		if l.groups[g] {
+		if _, ok := l.groups[g]; ok {
 			continue
 		}
 		if l.join(g) != nil {
 			break
 		}
 		if l.groups == nil {
-			l.groups = map[lingerGroup]bool{}
+			l.groups = map[lingerGroup]int{}
 		}
-		l.groups[g] = true
+		l.groups[g] = l.socks[len(l.socks)-1]
 	}
 	if l.timer == nil {
 		l.timer = time.AfterFunc(lingerFor, l.end)
@@ -85,7 +114,7 @@ func (l *linger) before(changes []Change) {
 	l.timer.Reset(lingerFor)
 }
 
-// join is called with mu held.
+// join joins g on the last socket, or on a new one if that is full. It is called with mu held.
 func (l *linger) join(g lingerGroup) error {
 	if len(l.socks) == 0 || l.joins >= lingerJoins {
 		fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
@@ -94,8 +123,7 @@ func (l *linger) join(g lingerGroup) error {
 		}
 		l.socks, l.joins = append(l.socks, fd), 0
 	}
-	mreq := &unix.IPv6Mreq{Multiaddr: g.ip, Interface: uint32(g.link)}
-	err := unix.SetsockoptIPv6Mreq(l.socks[len(l.socks)-1], unix.IPPROTO_IPV6, unix.IPV6_JOIN_GROUP, mreq)
+	err := g.set(l.socks[len(l.socks)-1], unix.IPV6_JOIN_GROUP)
 	if errors.Is(err, unix.ENOMEM) && l.joins > 0 {
 		l.joins = lingerJoins // the socket has no room for more
 		return l.join(g)
