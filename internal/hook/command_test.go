@@ -198,7 +198,6 @@ func TestRoutedMasterHookPausesUpToTwoMinutes(t *testing.T) {
 			testutil.Synctest(t, func(t *testing.T) {
 				b := newBench(t, func(string, int) (time.Duration, int) { return 0, tt.status })
 				b.Routed = func() bool { return true }
-				b.rests()
 				now := Present{Subject: Subject{Instance, "A"}, State: Master, Ownership: Ownership{Term: 1}, OwnedBy: "default"}
 				for range 400 {
 					b.set(now)

@@ -76,6 +76,7 @@ func newFollower(h *Hooks) *follower {
 // update passes the subject's current state to the follower. It does not block.
 func (f *follower) update(now Present) {
 	f.mu.Lock()
+	defer f.mu.Unlock()
 	old := f.now
 	f.now = now
 	if !f.progress.of.is(now) {
@@ -87,11 +88,14 @@ func (f *follower) update(now Present) {
 	for _, watch := range f.watches {
 		watch(now)
 	}
-	f.mu.Unlock()
-	if old.State == now.State && old.Ownership == now.Ownership && old.Urgent == now.Urgent && old.Lower == now.Lower && old.Last == now.Last && old.Hooks == now.Hooks {
-		return // nothing else is due
+	if !sameCommandsDue(old, now) {
+		wait.Notify(f.wake) // under mu, so that nextState finds it together with the state
 	}
-	wait.Notify(f.wake)
+}
+
+// sameCommandsDue reports whether a change from a to b makes no further command due.
+func sameCommandsDue(a, b Present) bool {
+	return a.State == b.State && a.Ownership == b.Ownership && a.Urgent == b.Urgent && a.Lower == b.Lower && a.Last == b.Last && a.Hooks == b.Hooks
 }
 
 func (f *follower) present() Present {
@@ -138,13 +142,21 @@ func (f *follower) awaitTurn(running context.Context, now Present) bool {
 
 // nextState returns the state to run commands for. A subject that starts as BACKUP is reported as
 // BACKUP first, as in keepalived, however soon it becomes MASTER.
+// It discards the wake-up for that state, which would end the pause before a retry.
 func (f *follower) nextState(first bool) Present {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	next := f.now
 	if first && !f.now.Last {
-		return f.initial
+		next = f.initial
 	}
-	return f.now
+	if sameCommandsDue(next, f.now) {
+		select {
+		case <-f.wake:
+		default:
+		}
+	}
+	return next
 }
 
 // follow runs the pending commands until those of the subject's last state have run, or final ends.
@@ -174,10 +186,6 @@ func (f *follower) catchUp(running, ctx, final context.Context, at *course) (goe
 	d, pace, before, first, timer := at.done, at.pace, at.before, at.first, at.timer
 	defer func() { at.done, at.pace, at.before, at.first = d, pace, before, first }()
 	for final.Err() == nil {
-		select {
-		case <-f.wake: // discard the wake-up for the state that is read now
-		default:
-		}
 		now := f.nextState(first)
 		if ran := f.inherited.Load(); first && ran != nil && now.State != Unknown { // takeInherited runs just before the first update
 			d = ran.done

@@ -130,10 +130,6 @@ func (b *bench) is(s State, term uint64, d time.Duration) {
 	synctest.Wait()
 }
 
-// rests lets the follower of A start before its first state. One that starts with that state may read it
-// before the wake-up for it, which then ends the pause before the first retry.
-func (b *bench) rests() { b.is(Unknown, 0, 0) }
-
 func (b *bench) set(now ...Present) {
 	b.mu.Lock()
 	b.now = now
@@ -223,7 +219,6 @@ func TestHangingHookIsKilledAndRetried(t *testing.T) {
 			}
 			return 0, 0
 		}, func(c *config.Config) { c.Raft.HookTimeout = time.Minute })
-		b.rests()
 		b.is(Master, 1, 70*time.Second)
 		b.want("0s A master", "1m1s A master")
 		b.is(Backup, 1, 80*time.Second)
@@ -239,7 +234,6 @@ func TestHookIsRetriedOnlyAfterExitTempFail(t *testing.T) {
 	for status, want := range map[int]string{0: "0s A master", 1: "0s A master", exitTempFail: "0s A master\n1s A master\n3s A master\n7s A master"} {
 		testutil.Synctest(t, func(t *testing.T) {
 			b := newBench(t, at(0, status))
-			b.rests()
 			b.is(Master, 1, 10*time.Second)
 			b.want(strings.Split(want, "\n")...)
 			if r := b.Runs(); len(r) != 1 || r[0].Status != status || r[0].Output != "last" || !r[0].Exited || r[0].State != "MASTER" || r[0].Name != "A" {
