@@ -4,16 +4,13 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"net/netip"
 	"os"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/testutil"
@@ -236,91 +233,17 @@ func TestNetlinkErrorRepliesAreParsed(t *testing.T) {
 	}
 }
 
-// members returns how many of the solicited-node groups ff02::1:ff05:x a link of
-// that name is in, with that many users each.
-func members(t *testing.T, link, users string) int {
-	t.Helper()
-	b, err := os.ReadFile("/proc/net/igmp6")
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := 0
-	for line := range strings.Lines(string(b)) {
-		if f := strings.Fields(line); len(f) > 3 && f[1] == link && strings.HasPrefix(f[2], "ff0200000000000000000001ff05") && f[3] == users {
-			n++
-		}
-	}
-	return n
-}
-
-// The groups of many addresses outlive them, those of a few do not.
-func TestNetnsMulticastGroupsOutliveManyAddresses(t *testing.T) {
+func TestNetnsDeletionsOnALinkThatIsGoneReportErrGone(t *testing.T) {
 	h := loopbackHost(t)
-	must := func(errs []error) {
-		t.Helper()
-		if errs != nil {
-			t.Fatal(errors.Join(errs...))
-		}
+	var changes []Change
+	for i := range 20 {
+		ip := netip.AddrFrom16([16]byte{0: 0xfd, 15: byte(1 + i)})
+		changes = append(changes, Change{Kind: DeleteAddress, Link: 12345, Address: KernelAddress{Prefix: netip.PrefixFrom(ip, 128)}})
 	}
-	if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "d0"}, PeerName: "d1"}); err != nil {
-		t.Fatal(err)
-	}
-	d0, err := netlink.LinkByName("d0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = netlink.LinkDel(d0) }()
-	for _, name := range []string{"d1", "d0"} {
-		if err := netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: name}}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	change := func(kind ChangeKind, n int) (changes []Change) {
-		for i := range n {
-			ip := netip.AddrFrom16([16]byte{0: 0xfd, 13: 5, 14: byte(i / 250), 15: byte(1 + i%250)})
-			changes = append(changes, Change{Kind: kind, Link: d0.Attrs().Index, Address: KernelAddress{Prefix: netip.PrefixFrom(ip, 128), NoDAD: true}})
-		}
-		return changes
-	}
-	// The kernel joins in a worker. Each step waits for that, because an earlier deletion would end
-	// the linger's membership.
-	joined := func(once, twice int) {
-		t.Helper()
-		testutil.Eventually(t, fmt.Sprintf("%d groups with one user, and %d with two", once, twice), func() bool {
-			return members(t, "d0", "1") == once && members(t, "d0", "2") == twice
-		})
-	}
-	must(h.Change(change(AddAddress, 3)))
-	joined(3, 0)
-	must(h.Change(change(DeleteAddress, 3)))
-	joined(0, 0)
-	must(h.Change(change(AddAddress, 500)))
-	joined(500, 0)
-	must(h.Change(change(DeleteAddress, 500)))
-	joined(500, 0)
-	must(h.Change(change(AddAddress, 500)))
-	joined(0, 500)
-	must(h.Change(change(DeleteAddress, 500)))
-	joined(500, 0)
-	if n := len(h.linger.socks); n != 3 {
-		t.Errorf("%d sockets, want 3", n)
-	}
-	h.linger.end() // as after a minute
-	joined(0, 0)
-	must(h.Change(change(AddAddress, 20)))
-	joined(20, 0)
-	must(h.Change(change(DeleteAddress, 20)))
-	joined(20, 0)
-	h.linger.close()
-	joined(0, 0)
-	// A link that is gone is nothing to stumble over.
-	gone := change(DeleteAddress, 20)
-	for i := range gone {
-		gone[i].Link = 12345
-	}
-	for _, err := range h.Change(gone) {
-		if !errors.Is(err, ErrGone) {
-			t.Error(err)
+	errs := h.Change(changes)
+	for i := range changes {
+		if err := errorOf(errs, i); !errors.Is(err, ErrGone) {
+			t.Errorf("change %d: %v, want ErrGone", i, err)
 		}
 	}
 }

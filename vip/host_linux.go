@@ -19,7 +19,6 @@ import (
 type Netlink struct {
 	changes *changeSocket
 	list    map[int]*nl.SocketHandle // a separate socket, so that a dump does not delay a change
-	linger  linger
 	// marks is the result of Marks. remarks is true if rewriting an IPv4 address stores its mark too.
 	marks, remarks bool
 	// primaries holds the links that have such addresses; promoteMu protects it.
@@ -51,7 +50,6 @@ func OpenHost() (*Netlink, error) {
 
 // Close frees the sockets. No method may be called after or during it.
 func (h *Netlink) Close() {
-	h.linger.close()
 	h.changes.close()
 	for _, s := range h.list {
 		s.Close()
