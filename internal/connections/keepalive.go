@@ -18,7 +18,7 @@ const (
 	reloadPoll  = 100 * time.Millisecond
 )
 
-// endKeepAlives has the group's proxies reloaded while connections are left, until ctx ends. It runs beside the
+// endKeepAlives has the group's stopping proxies reloaded while connections are left, until ctx ends. It runs beside the
 // drain, whose reports must not wait for systemd.
 func (d *drain) endKeepAlives(ctx context.Context) {
 	decided := func() { d.relays.update(d.group, func(*groupRelays) { d.deciding = false }) }
@@ -51,7 +51,7 @@ func (a reloadAnswer) outdated(now service.Drain) bool {
 	if a.Outcome == api.ReloadPlanned {
 		return now.Left.Seconds() <= a.Lead
 	}
-	return a.Outcome != api.ReloadDone && (a.in.Stopping != now.Stopping || a.in.OwnsOthers != now.OwnsOthers)
+	return a.Outcome != api.ReloadDone && a.in.Stopping != now.Stopping
 }
 
 func (d *drain) situation(began time.Time, ports []uint16) service.Drain {
@@ -60,9 +60,6 @@ func (d *drain) situation(began time.Time, ports []uint16) service.Drain {
 	if now.Stopping {
 		now.Left = min(now.Left, outlook.stopsIn())
 	}
-	now.OwnsOthers = slices.ContainsFunc(d.cfg.Node.Groups(), func(id string) bool {
-		return d.cfg.Node.Role(id).Owning && len(d.cfg.Node.Addresses(id)) > 0
-	})
 	return now
 }
 

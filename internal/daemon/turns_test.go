@@ -132,13 +132,14 @@ func TestStopWaitsOnlyForAProxyThatRestarts(t *testing.T) {
 	}
 }
 
-func TestPlannedMovesReloadAProxyThatHasConnections(t *testing.T) {
+func TestOnlyAProxyThatStopsIsReloaded(t *testing.T) {
 	daemontest.Run(t, func(t *testing.T, w *daemontest.World) {
 		all := startServed(w, daemontest.File(150, tracks, drains25), daemontest.File(100, tracks, drains25))
 		drain := func(drained bool) string {
-			return daemontest.Must[api.Done](all[1], api.PathDrain, api.DrainRequest{Node: all[0].Name, Drained: drained}).Message
+			done := daemontest.Must[api.Done](all[1], api.PathDrain, api.DrainRequest{Node: all[0].Name, Drained: drained})
+			return done.Message + strings.Join(done.Warnings, "\n")
 		}
-		if said := drain(true); all[0].Units.Reloads(haproxy) != 0 || strings.Contains(said, "reload") {
+		if said := drain(true); strings.Contains(said, "reload") {
 			t.Errorf("without a connection, drain says %q", said)
 		}
 		all[1].Connect(daemontest.VIP)
@@ -146,13 +147,15 @@ func TestPlannedMovesReloadAProxyThatHasConnections(t *testing.T) {
 		w.AwaitOwner(daemontest.VIP, all[0])
 		time.Sleep(time.Minute)
 		all[0].Connect(daemontest.VIP)
-		if said := drain(true); !strings.Contains(said, all[0].Name+" has reloaded haproxy") {
+		if said := drain(true); !strings.Contains(said, all[0].Name+" does not reload haproxy") {
 			t.Errorf("drain says %q", said)
 		}
+		time.Sleep(5 * time.Second)
+		all[0].Units.BeginRestart(haproxy) // during the drain
 		time.Sleep(time.Minute)
-		for _, m := range all {
-			if n := m.Units.Reloads(haproxy); n != 1 {
-				t.Errorf("%v has reloaded its proxy %d times in one drain", m, n)
+		for i, want := range []int{1, 0} {
+			if n := all[i].Units.Reloads(haproxy); n != want {
+				t.Errorf("%v has reloaded its proxy %d times, want %d", all[i], n, want)
 			}
 		}
 	})

@@ -11,38 +11,50 @@ import (
 // directives has the arguments of a proxy's configuration lines, by keyword. Each has at least one argument.
 type directives map[string][][]string
 
-func (conf directives) named(keyword string) [][]string { return conf[keyword] }
-
-// add reads the lines of a file. It knows no sections and follows no include.
+// add reads the lines of a file. It knows no sections.
 func (conf directives) add(text string) {
 	for line := range strings.Lines(text) {
 		line, _, _ = strings.Cut(line, "#")
-		if words := strings.Fields(strings.NewReplacer(`"`, "", "'", "", ";", " ").Replace(line)); len(words) > 1 {
-			conf[words[0]] = append(conf[words[0]], words[1:])
+		for statement := range strings.Lines(strings.NewReplacer(`"`, "", "'", "", ";", "\n", " {", "\n").Replace(line)) {
+			if words := strings.Fields(statement); len(words) > 1 {
+				conf[words[0]] = append(conf[words[0]], words[1:])
+			}
 		}
 	}
 }
 
-// read returns the configuration that a command line names.
-func (p proxy) read(line []string) (directives, error) {
-	conf, paths := make(directives), valuesOf(line, p.fileFlag)
+// read returns the configuration that a command line names, and its files with those that they include.
+// It leaves out a file that only the proxy can see, as in a container.
+func (p proxy) read(line []string) (conf directives, files []string) {
+	paths := valuesOf(line, p.fileFlag)
 	if paths == nil {
 		paths = []string{p.dir}
 	}
-	for _, path := range paths {
-		files, _ := filepath.Glob(filepath.Join(path, p.files)) // none unless it is a directory
-		if info, err := os.Stat(path); err != nil || !info.IsDir() {
-			files = []string{path}
-		}
-		for _, file := range files {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				return nil, err
+	conf, seen := make(directives), make(map[string]bool)
+	readAll := func(pattern string) {
+		matches, _ := filepath.Glob(pattern) // a bad pattern names no file
+		for _, file := range matches {
+			if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() || seen[file] {
+				continue
 			}
-			conf.add(string(text))
+			if text, err := os.ReadFile(file); err == nil {
+				seen[file], files = true, append(files, file)
+				conf.add(string(text))
+			}
 		}
 	}
-	return conf, nil
+	for _, path := range paths {
+		readAll(path)
+		readAll(filepath.Join(path, p.files))
+	}
+	for i := 0; i < len(conf["include"]); i++ { // the list grows
+		pattern := conf["include"][i][0]
+		if !filepath.IsAbs(pattern) {
+			pattern = filepath.Join(filepath.Dir(files[0]), pattern)
+		}
+		readAll(pattern)
+	}
+	return conf, files
 }
 
 // minLead is the time that a reload and the next requests need before the end of a drain.
@@ -50,7 +62,7 @@ const minLead = 2 * time.Second
 
 // lead returns how long before the end of a drain a reload cuts no connection early, or 0 if it never does.
 func (p proxy) lead(conf directives) (lead time.Duration) {
-	for _, args := range conf.named(p.cutsAfter) {
+	for _, args := range conf[p.cutsAfter] {
 		limit, err := time.ParseDuration(args[0])
 		if n, notPlain := strconv.Atoi(args[0]); notPlain == nil {
 			limit, err = time.Duration(n)*p.unit, nil

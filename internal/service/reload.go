@@ -29,15 +29,27 @@ type proxy struct {
 	// cutsAfter is the keyword that limits the life of old workers. A plain number there has unit.
 	cutsAfter string
 	unit      time.Duration
-	// hasRuntimeAPI means that its servers can change without a reload.
-	hasRuntimeAPI bool
+	// needs is what the configuration must have, so that a reload fails no request.
+	needs string
+	// leaving ends the title of an old worker. It is set for a master that replaces a dead worker without loading its files.
+	leaving string
 }
 
 // proxies are by the name of the process.
 var proxies = map[string]proxy{
-	"haproxy":  {syscall.SIGUSR2, "-f", "/etc/haproxy", "*.cfg", "hard-stop-after", time.Millisecond, true},
-	"hapee-lb": {syscall.SIGUSR2, "-f", "/etc/hapee", "*.cfg", "hard-stop-after", time.Millisecond, true},
-	"nginx":    {syscall.SIGHUP, "-c", "/etc/nginx", "nginx.conf", "worker_shutdown_timeout", time.Second, false},
+	"haproxy":  haproxyIn("/etc/haproxy"),
+	"hapee-lb": haproxyIn("/etc/hapee"),
+	"nginx": {
+		reload: syscall.SIGHUP, fileFlag: "-c", dir: "/etc/nginx", files: "nginx.conf",
+		cutsAfter: "worker_shutdown_timeout", unit: time.Second, leaving: "is shutting down",
+	},
+}
+
+func haproxyIn(dir string) proxy {
+	return proxy{
+		reload: syscall.SIGUSR2, fileFlag: "-f", dir: dir, files: "*.cfg",
+		cutsAfter: "hard-stop-after", unit: time.Millisecond, needs: "option idle-close-on-response",
+	}
 }
 
 // A Drain describes the connections that a node still serves after a move.
@@ -47,11 +59,11 @@ type Drain struct {
 	Left time.Duration
 	// Ports are their local ports, or nil if those are unknown.
 	Ports []uint16
-	// Stopping means that the stop of a service waits for them. OwnsOthers means that the node still owns a group.
-	Stopping, OwnsOthers bool
+	// Stopping means that the stop of a service waits for them.
+	Stopping bool
 }
 
-// reloadWithin limits the questions to systemd and to the proxy.
+// reloadWithin limits the questions to systemd.
 const reloadWithin = 10 * time.Second
 
 // reloads lets the drains of several groups share one reload.
@@ -60,7 +72,7 @@ type reloads struct {
 	last map[string]time.Time // by service
 }
 
-// EndKeepAlives reloads a service if it is a known proxy with connections in a drain, and if that does no harm.
+// EndKeepAlives reloads a service if it is a known proxy with connections in a drain, and systemd is about to stop or restart it.
 // Its keep-alive connections would otherwise never end. The result is zero for any other service.
 func (t *Tracker) EndKeepAlives(ctx context.Context, name string, d Drain) api.ProxyReload {
 	if !mayServe(t.Listening(), name, d.Ports) {
@@ -95,14 +107,17 @@ func mayServe(listening []Port, name string, ports []uint16) bool {
 // EndKeepAlives implements Manager.
 func (m Systemd) EndKeepAlives(ctx context.Context, name string, d Drain) api.ProxyReload {
 	u, err := m.Show(ctx, name)
-	master, loaded := masterOf(slices.Collect(m.Processes(u.Cgroups)), u.MainPID)
+	master, workers := masterOf(slices.Collect(m.Processes(u.Cgroups)), u.MainPID)
 	p, known := proxies[master.Name]
 	if err == nil && (!known || u.ActiveState != "active") {
 		return api.ProxyReload{}
 	}
+	if err == nil && u.Job != "stop" && u.Job != "restart" {
+		return api.ProxyReload{Service: name, Outcome: api.ReloadSkipped, Why: p.whySpared(name)}
+	}
 	var lead time.Duration
 	if err == nil {
-		lead, err = p.examine(ctx, master.PID, time.Now().Add(loaded-boottime.Now()), u.Job, d.OwnsOthers)
+		lead, err = p.examine(master.PID, time.Now().Add(p.loadedAt(workers, titleOf)-boottime.Now()), u.Job)
 	}
 	if err == nil && lead > 0 && d.Left > lead {
 		return api.ProxyReload{Service: name, Outcome: api.ReloadPlanned, Lead: lead.Seconds(), Why: p.cutsAfter + " would cut long connections"}
@@ -116,33 +131,31 @@ func (m Systemd) EndKeepAlives(ctx context.Context, name string, d Drain) api.Pr
 	return api.ProxyReload{Service: name, Outcome: api.ReloadDone}
 }
 
-// examine returns the harm of a reload, or else its lead. job is the unit's pending one. A restart loads edited files
-// anyway, and after a stop no other group and no server's state is left to protect.
-func (p proxy) examine(ctx context.Context, pid int, loaded time.Time, job string, ownsOthers bool) (lead time.Duration, harm error) {
-	goesOn := job != "stop" && job != "restart"
-	if goesOn && ownsOthers {
-		return 0, errors.New("the node still owns another group")
+// whySpared explains why a proxy that goes on running is not reloaded. Only the operator knows what a reload would undo.
+func (p proxy) whySpared(name string) string {
+	how := fmt.Sprintf(`"systemctl reload %s" on that node lets them leave`, name)
+	if p.needs != "" {
+		how += fmt.Sprintf(", without a failed request if it has %q", p.needs)
 	}
-	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	return name + " goes on running; " + how +
+		"; but a reload applies edited files, forgets which servers are down, and undoes changes at run time, such as a revocation"
+}
+
+// examine returns the harm of a reload, or else its lead. job is the unit's pending one. A restart loads edited files anyway.
+func (p proxy) examine(pid int, loaded time.Time, job string) (lead time.Duration, harm error) {
+	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	if err != nil {
 		return 0, err
 	}
-	if job != "restart" {
-		for _, dir := range p.dirsIn(string(raw)) {
-			if err := unchangedSince(dir, loaded); err != nil {
+	conf, files := p.read(wordsOf(string(line)))
+	if job == "stop" {
+		for _, path := range slices.Concat(p.dirsIn(string(line)), files) {
+			if err := unchangedSince(path, loaded); err != nil {
 				return 0, err
 			}
 		}
 	}
-	line := wordsOf(string(raw))
-	conf, err := p.read(line)
-	switch {
-	case !goesOn: // a file that only the proxy can see, as in a container, sets no lead
-		return p.lead(conf), nil
-	case err == nil && p.hasRuntimeAPI:
-		err = stateSurvives(ctx, line, conf)
-	}
-	return p.lead(conf), err
+	return p.lead(conf), nil
 }
 
 // signal asks systemd if the master runs as another user, because the daemon's sandbox has no CAP_KILL.
@@ -154,16 +167,33 @@ func (p proxy) signal(ctx context.Context, name string, pid int) error {
 	return err
 }
 
-// masterOf returns the main process, and when it started its newest worker. It returns no process that has no
-// worker, because the signal would end that one.
-func masterOf(all []Process, mainPID int) (master Process, loaded time.Duration) {
+// masterOf returns the main process and its workers. It returns no process that has no worker, because the signal would end that one.
+func masterOf(all []Process, mainPID int) (master Process, workers []Process) {
 	i := slices.IndexFunc(all, func(p Process) bool { return p.PID == mainPID })
 	for _, p := range all {
 		if i >= 0 && all[i].hasWorker(p) {
-			master, loaded = all[i], max(loaded, p.Started)
+			master, workers = all[i], append(workers, p)
 		}
 	}
-	return master, loaded
+	return master, workers
+}
+
+// loadedAt returns when a master last loaded its files, as Process.Started.
+func (p proxy) loadedAt(workers []Process, title func(pid int) string) (loaded time.Duration) {
+	for _, w := range workers {
+		loaded = max(loaded, w.Started)
+	}
+	for _, w := range workers {
+		if p.leaving != "" && !strings.Contains(title(w.PID), p.leaving) {
+			loaded = min(loaded, w.Started)
+		}
+	}
+	return loaded
+}
+
+func titleOf(pid int) string {
+	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // a worker can end at any time
+	return string(line)
 }
 
 // wordsOf splits a command line. nginx replaces its separators by blanks.
@@ -183,9 +213,13 @@ func (p proxy) dirsIn(line string) []string {
 	return dirs
 }
 
-// unchangedSince compares the times of the inodes, which a copy does not preserve.
-func unchangedSince(dir string, since time.Time) error {
-	return filepath.WalkDir(dir+"/", func(path string, _ fs.DirEntry, err error) error {
+// unchangedSince examines a file, or all that is below a directory. It compares the times of the inodes, which a copy does not preserve.
+func unchangedSince(root string, since time.Time) error {
+	root, err := filepath.EvalSymlinks(root)
+	if err != nil {
+		return err
+	}
+	return filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
 		var info unix.Stat_t
 		if err == nil && unix.Stat(path, &info) == nil && time.Unix(info.Ctim.Unix()).After(since) {
 			return fmt.Errorf("a reload would apply the changes in %s", path)

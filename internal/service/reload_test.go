@@ -1,9 +1,10 @@
 package service
 
 import (
+	"errors"
 	"os"
+	"os/exec"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -22,8 +23,8 @@ func TestStatOfAProcess(t *testing.T) {
 
 func TestOnlyAMasterIsReloaded(t *testing.T) {
 	all := []Process{{PID: 10, Name: "haproxy"}, {Parent: 10, Name: "sh", Started: 9}, {Parent: 10, Name: "haproxy", Started: 5}, {Parent: 10, Name: "haproxy", Started: 2}}
-	if master, loaded := masterOf(all, 10); master != all[0] || loaded != 5 {
-		t.Errorf("the master is %+v, loaded at %d", master, loaded)
+	if master, workers := masterOf(all, 10); master != all[0] || !slices.Equal(workers, all[2:]) {
+		t.Errorf("the master is %+v, with the workers %+v", master, workers)
 	}
 	if master, _ := masterOf(all[:2], 10); master != (Process{}) {
 		t.Errorf("%+v has no worker", master)
@@ -77,105 +78,40 @@ func TestReloadIsAsLateAsOldWorkersAreCut(t *testing.T) {
 	}
 }
 
-func TestServersThatWereChangedAtRunTime(t *testing.T) {
-	const header = "1\n# be_name srv_name srv_addr srv_admin_state srv_uweight srv_iweight srv_port\n"
-	conf := parsed("server a 192.0.2.1:80 check\nserver off 192.0.2.2 disabled\nserver dns web.example:80\nserver six [2001:db8::1]:80\n")
-	for row, unchanged := range map[string]bool{
-		"web a 192.0.2.1 0 1 1 80":     true,
-		"web off 192.0.2.2 5 1 1 0":    true,
-		"web dns - 32 1 1 80":          true,
-		"web six 2001:db8::1 0 1 1 80": true,
-		"web a 192.0.2.1 1 1 1 80":     false,
-		"web a 192.0.2.1 8 1 1 80":     false,
-		"web a 192.0.2.1 0 0 1 80":     false,
-		"web a 192.0.2.9 0 1 1 80":     false,
-		"web a 192.0.2.1 0 1 1 81":     false,
-		"web off 192.0.2.2 4 1 1 0":    false,
-		"web new 192.0.2.3 0 1 1 80":   false,
-	} {
-		if err := unchangedIn(header+row+"\n\n", conf); (err == nil) != unchanged {
-			t.Errorf("%s: %v", row, err)
-		}
-	}
-	if unchangedIn("Permission denied\n", conf) == nil {
-		t.Error("a refusal passes as unchanged")
-	}
-	for text, unchanged := range map[string]bool{
-		"stats uri /": true,
-		"stick-table type ip size 1k store http_req_rate(10s)": true,
-		"stick-table type ip size 1k peers both\nstick on src": true,
-		"stick-table type ip size 1k\nstick on src":            false,
-		"stats admin if TRUE":                                  false,
-		"load-server-state-from-file global":                   false,
-		"stats socket " + t.TempDir() + "/x":                   false,
-	} {
-		if err := stateSurvives(t.Context(), nil, parsed(text)); (err == nil) != unchanged {
-			t.Errorf("%s: %v", text, err)
+func TestReplacedWorkerIsNoLoad(t *testing.T) {
+	workers := []Process{{PID: 1, Started: 2}, {PID: 2, Started: 5}, {PID: 3, Started: 9}}
+	titles := map[int]string{1: "nginx: worker process is shutting down", 2: "nginx: worker process", 3: "nginx: worker process"}
+	for program, want := range map[string]time.Duration{"nginx": 5, "haproxy": 9} {
+		if got := proxies[program].loadedAt(workers, func(pid int) string { return titles[pid] }); got != want {
+			t.Errorf("%s has loaded its files at %d, want %d", program, got, want)
 		}
 	}
 }
 
-func TestPatternsThatWereChangedAtRunTime(t *testing.T) {
-	dir := t.TempDir()
-	testutil.WriteFile(t, dir+"/a.map", "# live\nsite \t blue one\r\n\n  b 2\n", 0o600)
-	testutil.WriteFile(t, dir+"/large.map", strings.Repeat("#", maxPatternFile+1), 0o600)
-	for _, c := range []struct {
-		file, entries string
-		unchanged     bool
-	}{
-		{"a.map", "0x1 b 2\n0x2 site blue one\n\n", true},
-		{"a.map", "0x1 b 2\n0x2 site green\n\n", false},
-		{"a.map", "0x1 b 2\n\n", false},
-		{"virtual.map", "\n", true},
-		{"virtual.map", "0x1 b 2\n\n", false},
-		{"large.map", "\n", false},
-	} {
-		answers := map[string]string{
-			"show acl":    "# id (file) description\n0 () acl 'src' file 'h.cfg' line 8.\n",
-			"show acl #0": "0x3 192.0.2.1\n",
-			"show map":    "# id (file) description\n5 (" + dir + "/" + c.file + ") pattern loaded from file\n",
-			"show map #5": c.entries,
+func TestStopLoadsNoEditOfAnIncludedFile(t *testing.T) {
+	main, elsewhere, linked := t.TempDir(), t.TempDir(), t.TempDir()
+	testutil.Must(t, os.Symlink(linked, main+"/sites"))
+	testutil.WriteFile(t, main+"/nginx.conf", "http { include sites/*; include nginx.conf; }\n", 0o600)
+	testutil.WriteFile(t, linked+"/a", "include "+elsewhere+"/*.conf;\n", 0o600)
+	testutil.WriteFile(t, elsewhere+"/b.conf", "", 0o600)
+	master := exec.Command("/bin/sh", "-s", "--", "-c", main+"/nginx.conf")
+	stdin, err := master.StdinPipe()
+	testutil.Must(t, err)
+	testutil.Must(t, master.Start())
+	defer func() { testutil.Must(t, errors.Join(stdin.Close(), master.Wait())) }()
+	const tick = 20 * time.Millisecond // of an inode's clock
+	for _, file := range []string{linked + "/a", elsewhere + "/b.conf"} {
+		time.Sleep(tick)
+		loaded := time.Now()
+		if _, err := proxies["nginx"].examine(master.Process.Pid, loaded, "stop"); err != nil {
+			t.Errorf("before the edit of %s: %v", file, err)
 		}
-		if err := patternsUnchanged(func(command string) (string, error) { return answers[command], nil }); (err == nil) != c.unchanged {
-			t.Errorf("%s with %q: %v", c.file, c.entries, err)
-		}
-	}
-}
-
-func TestCertificatesThatWereChangedAtRunTime(t *testing.T) {
-	const written, other = "SHA1 FingerPrint: A9993E364706816ABA3E25717850C26C9CD0D89D\n", "SHA1 FingerPrint: 00\n" // the first is that of "abc"
-	dir := t.TempDir()
-	for _, file := range []string{"/a.pem", "/a;b.pem"} {
-		testutil.WriteFile(t, dir+file, "-----BEGIN CERTIFICATE-----\nYWJj\n-----END CERTIFICATE-----\n", 0o600)
-	}
-	for _, c := range []struct {
-		name, details, conf string
-		unchanged           bool
-	}{
-		{dir + "/a.pem", written, "", true},
-		{dir + "/a.pem", other, "", false},
-		{dir + "/a.pem", "Permission denied\n", "", false},
-		{dir + "/a;b.pem", written, "", false},
-		{dir + "/new.pem", written, "", false},
-		{dir + "/new.pem", "Status: Empty\n", "", true},
-		{"@web/site", written, "crt-base " + dir + "\nload crt \"a.pem\" alias site", true},
-		{"@web/site", other, "load crt " + dir + "/a.pem alias site", false},
-	} {
-		answers := map[string]string{
-			"show ssl cert":           "# transaction\n*" + c.name + "\n# filename\n" + c.name + "\n\n",
-			"show ssl cert " + c.name: "Filename: " + c.name + "\n" + c.details,
-		}
-		if err := certificatesUnchanged(func(command string) (string, error) { return answers[command], nil }, parsed(c.conf)); (err == nil) != c.unchanged {
-			t.Errorf("%s with %q: %v", c.name, c.details, err)
-		}
-	}
-	testutil.Must(t, certificatesUnchanged(func(string) (string, error) { return "Unknown command\n", nil }, nil))
-}
-
-func TestProxyThatGoesOnIsSparedForAnotherGroup(t *testing.T) {
-	for job, reloads := range map[string]bool{"": false, "restart": true} {
-		if _, err := proxies["nginx"].examine(t.Context(), os.Getpid(), time.Now(), job, true); (err == nil) != reloads {
-			t.Errorf("job %q: %v", job, err)
+		time.Sleep(tick)
+		testutil.Must(t, os.Chmod(file, 0o640))
+		for job, loads := range map[string]bool{"stop": false, "restart": true} {
+			if _, err := proxies["nginx"].examine(master.Process.Pid, loaded, job); (err == nil) != loads {
+				t.Errorf("%s after the edit of %s: %v", job, file, err)
+			}
 		}
 	}
 }

@@ -5,6 +5,7 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -57,10 +58,18 @@ func (b balancers) settle() (owner, standby *netlab.Machine) {
 // losesNothing fails the test if a request fails during some work.
 func (b balancers) losesNothing(what string, work func()) {
 	b.t.Helper()
+	b.losesKeepAlives(0, what, work)
+}
+
+// losesKeepAlives permits each keep-alive client one failed request for each of some moves away from a proxy that goes on running.
+func (b balancers) losesKeepAlives(moves int, what string, work func()) {
+	b.t.Helper()
+	const clients = 4
 	began := time.Now()
 	seen := get[Traffic](b.t)(TrafficDuring(b.lab.Client(0), documentedVIP, func() error { work(); return nil }))
 	b.t.Logf("%s: %d of %d requests failed in %v", what, len(seen.Failures), seen.Requests, time.Since(began).Round(time.Second))
-	if len(seen.Failures) > 0 {
+	isOther := func(err error) bool { return !strings.Contains(err.Error(), " keep-alive: ") }
+	if len(seen.Failures) > moves*clients || slices.ContainsFunc(seen.Failures, isOther) {
 		b.t.Errorf("%s:\n%v", what, errors.Join(seen.Failures[:min(len(seen.Failures), 10)]...))
 		for _, m := range b.machines {
 			b.t.Log(b.run(m, fmt.Sprintf("journalctl -o short-precise --since @%d -u 'raftvip*' -u haproxy | cut -c8-220", began.Unix())))
@@ -86,7 +95,7 @@ func TestMaintenanceOfAMonth(t *testing.T) {
 		"dpkg --install /tmp/next.deb && test $was != $(systemctl show -p MainPID raftvip)")}
 	must(t, r.Settle(b.ctx))
 	for _, c := range r.Chores() {
-		b.losesNothing(c.Name, func() { must(t, c.Do(b.ctx)) })
+		b.losesKeepAlives(c.Moves, c.Name, func() { must(t, c.Do(b.ctx)) })
 	}
 	t.Log(b.run(b.lb1, "raftvip history"))
 }
@@ -96,21 +105,22 @@ func TestMaintenanceEndsKeepAlives(t *testing.T) {
 	b.run(b.lb1, "raftvip set --prefer lb1")
 	b.waitOwner(documentedVIP, b.lb1)
 	b.settle()
-	b.losesNothing("drain", func() {
-		if said := b.run(b.lb2, "raftvip drain lb1 --wait 2>&1"); !strings.Contains(said, "has reloaded haproxy") {
-			t.Errorf("drain says:\n%s", said)
+	b.losesNothing("a drain, and the reload that it names", func() {
+		said := b.run(b.lb2, "raftvip drain lb1 2>&1")
+		for _, want := range []string{"are reset when the drain ends", `"systemctl reload haproxy"`, "option idle-close-on-response", "undoes changes at run time"} {
+			if !strings.Contains(said, want) {
+				t.Errorf("drain does not say %q:\n%s", want, said)
+			}
 		}
+		b.run(b.lb1, "systemctl reload haproxy && raftvip drain --wait")
 	})
-	b.losesNothing("undrain", func() {
+	b.losesKeepAlives(1, "undrain", func() {
 		b.run(b.lb1, "raftvip undrain")
 		b.waitOwner(documentedVIP, b.lb1)
 		b.awaitDrained(b.lb2)
 	})
-	b.losesNothing("a restart and the return", func() {
-		b.run(b.lb1, "systemctl restart haproxy")
-		b.waitOwner(documentedVIP, b.lb1)
-		b.awaitDrained(b.lb2)
-	})
+	b.losesNothing("a restart during a drain", func() { b.run(b.lb1, "raftvip drain && systemctl restart haproxy") })
+	b.losesNothing("a restart of the owner's proxy", func() { b.run(b.lb1, "raftvip undrain"); b.settle(); b.run(b.lb2, "systemctl restart haproxy") })
 }
 
 const (
@@ -124,39 +134,36 @@ func tellHAProxy(command string) string {
 	return `python3 -c 'import socket; s = socket.socket(socket.AF_UNIX); s.connect("/run/haproxy-admin.sock"); s.sendall(b"` + command + `\n"); print(s.makefile().read())'`
 }
 
-func TestMaintenanceSparesAChangedProxy(t *testing.T) {
+func TestMaintenanceNeverReloadsARunningProxy(t *testing.T) {
 	b := newBalancers(t)
-	m, _ := b.settle()
-	drain := func() (said string, reloaded bool) {
-		b.settle()
-		b.run(m, "raftvip transfer --drain-connections 0 "+m.Name)
-		before := b.run(m, newestWorker)
+	owner, _ := b.settle()
+	b.run(owner, tellHAProxy("disable server web/spare; del server web/spare"))
+	workers := func() string { return b.run(b.lb1, newestWorker) + b.run(b.lb2, newestWorker) }
+	before := workers()
+	for _, move := range []string{"raftvip drill", "raftvip drain --wait --drain-connections 2s && raftvip undrain", "raftvip transfer --drain-connections 2s " + owner.Name} {
 		get[Traffic](t)(TrafficDuring(b.lab.Client(0), documentedVIP, func() error {
-			said = b.run(m, "raftvip drain --drain-connections 2s 2>&1 && raftvip drain --wait && raftvip undrain")
+			t.Log(b.run(owner, "exec 2>&1; "+move+" && sleep 3"))
 			return nil
 		}))
-		t.Log(said)
-		return said, b.run(m, newestWorker) != before
-	}
-	for _, c := range []struct{ change, why string }{
-		{tellHAProxy("set weight web/web1 7"), "web/web1"},
-		{tellHAProxy("set server web/web1 addr 192.0.2.99"), "web/web1"},
-		{tellHAProxy("disable server web/web1"), "web/web1"},
-		{tellHAProxy("add server web/web2 192.0.2.99:80"), "web/web2"},
-		{"echo '# edited' >>/etc/haproxy/haproxy.cfg", "/etc/haproxy/haproxy.cfg"},
-	} {
-		b.run(m, c.change)
-		if said, reloaded := drain(); reloaded || !strings.Contains(said, "does not reload haproxy") || !strings.Contains(said, c.why) {
-			t.Errorf("after %s: reloaded: %t; drain says:\n%s", c.change, reloaded, said)
+		b.settle()
+		if servers := b.run(owner, tellHAProxy("show servers state")); workers() != before || strings.Contains(servers, "spare") {
+			t.Fatalf("after %q, the workers are %q, were %q, and the servers are:\n%s", move, workers(), before, servers)
 		}
-		b.run(m, reloadHAProxy)
 	}
+}
 
-	before := b.run(m, newestWorker)
-	b.run(m, "raftvip transfer "+m.Name+" && raftvip drain --wait && raftvip undrain")
-	if b.run(m, newestWorker) != before {
-		t.Error("a drain without a connection has reloaded the proxy")
+func TestMaintenanceReloadsBeforeAStop(t *testing.T) {
+	b := newBalancers(t)
+	m, _ := b.settle()
+	b.run(m, "echo '# edited' >>/etc/haproxy/haproxy.cfg")
+	get[Traffic](t)(TrafficDuring(b.lab.Client(0), documentedVIP, func() error {
+		b.run(m, "raftvip set --drain 4s && systemctl stop haproxy")
+		return nil
+	}))
+	if said := b.run(m, "journalctl -u raftvip-track@haproxy"); !strings.Contains(said, "would apply the changes in /etc/haproxy/haproxy.cfg") {
+		t.Errorf("the stop of an edited proxy says:\n%s", said)
 	}
+	b.run(m, "raftvip set --drain 8s")
 
 	// A reload at the move would cut the download. This master has no socket, and the daemon may not signal it itself.
 	b.run(m, `sed -i 's/^global/&\n hard-stop-after 1s/; /^ *\(user\|group\) /d; s,/run/,/run/lb/,' /etc/haproxy/haproxy.cfg && chmod a+r /etc/haproxy/site.pem &&
@@ -164,37 +171,7 @@ func TestMaintenanceSparesAChangedProxy(t *testing.T) {
 		systemctl daemon-reload && systemctl restart haproxy`)
 	b.settle()
 	b.run(m, "raftvip transfer "+m.Name)
-	b.losesNothing("hard-stop-after", func() { t.Log(b.run(m, "raftvip drain --wait --drain-connections 8s 2>&1")) })
-}
-
-func TestMaintenanceKeepsMapsAndSessions(t *testing.T) {
-	b := newBalancers(t)
-	m, _ := b.settle()
-	const lists = `cd /etc/haproxy && printf '# live\nsite \t blue\n\n' >live.map && echo 192.0.2.98 >deny.acl &&
-		printf ' http-request deny if { src -f /etc/haproxy/deny.acl }\n http-request set-header Live %%[str(site),map(/etc/haproxy/live.map)]\n' >>haproxy.cfg`
-	const sessions = `printf ' stick-table type ip size 1k\n stick on src\n' >>/etc/haproxy/haproxy.cfg`
-	const newCertificate = `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=renewed -keyout - 2>/dev/null >/root/new.pem`
-	const setCertificate = `set ssl cert /etc/haproxy/site.pem <<\n" + open("/root/new.pem", "rb").read() + b"`
-	renew := tellHAProxy(setCertificate) + " && " + tellHAProxy("commit ssl cert /etc/haproxy/site.pem")
-	for _, c := range []struct{ edit, change, show, kept string }{
-		{edit: lists, change: "true"},
-		{newCertificate, renew, "show ssl cert /etc/haproxy/site.pem", "renewed"},
-		{"true", tellHAProxy("set map /etc/haproxy/live.map site green"), "show map /etc/haproxy/live.map", "green"},
-		{"true", tellHAProxy("add acl /etc/haproxy/deny.acl 192.0.2.99"), "show acl /etc/haproxy/deny.acl", "192.0.2.99"},
-		{sessions, tellHAProxy("set table web key 192.0.2.99 data.server_id 2"), "show table web", "192.0.2.99"},
-	} {
-		b.run(m, c.edit+" && sleep 0.1 && "+reloadHAProxy)
-		b.settle()
-		b.run(m, "raftvip transfer --drain-connections 0 "+m.Name+" && "+c.change)
-		var said string
-		get[Traffic](t)(TrafficDuring(b.lab.Client(0), documentedVIP, func() error {
-			said = b.run(m, "raftvip drain --wait --drain-connections 2s 2>&1 && raftvip undrain")
-			return nil
-		}))
-		if has := b.run(m, tellHAProxy(c.show)); !strings.Contains(has, c.kept) || strings.Contains(said, "has reloaded") != (c.kept == "") {
-			t.Errorf("after %q, HAProxy has:\n%s\ndrain has said:\n%s", c.change, has, said)
-		}
-	}
+	b.losesNothing("hard-stop-after", func() { b.run(m, "systemctl stop haproxy") })
 }
 
 // systemd skips ExecStop= of a unit that reloads, and the tracking unit reloads with its service.
@@ -248,7 +225,7 @@ func TestMaintenanceBesideThePreviousRelease(t *testing.T) {
 	b.restartBoth(b.lb1, b.lb2, 500*time.Millisecond)
 	b.restartBoth(b.lb2, b.lb1, -500*time.Millisecond)
 	ownedByLB1()
-	b.losesNothing("a drain from the older node", func() { b.run(b.lb2, "raftvip drain lb1 --wait") })
+	b.losesKeepAlives(1, "a drain from the older node", func() { b.run(b.lb2, "raftvip drain lb1 --wait") })
 }
 
 func TestMaintenanceRestartsTakeTurns(t *testing.T) {

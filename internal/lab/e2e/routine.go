@@ -36,6 +36,8 @@ func RaftvipRoutine(upgrade string) RoutineCommands {
 type Chore struct {
 	Name string
 	Do   func(context.Context) error
+	// Moves counts the drains and failbacks, which leave a proxy that goes on running.
+	Moves int
 }
 
 // Chores returns the parts in their order.
@@ -47,10 +49,10 @@ func (r Routine) Chores() []Chore {
 		}
 	}
 	return []Chore{
-		{"the daemon is upgraded on each node", r.inTurn(typed(r.Upgrade))},
-		{"HAProxy is upgraded and restarted on both nodes at once", r.atOnce(typed(upgradeHAProxy))},
-		{"each node is drained and rebooted", r.inTurn(r.reboot)},
-		{"HAProxy gets a new certificate and a reload", r.inTurn(typed(NewCertificate + " && systemctl reload haproxy"))},
+		{"the daemon is upgraded on each node", r.inTurn(typed(r.Upgrade)), 0},
+		{"HAProxy is upgraded and restarted on both nodes at once", r.atOnce(typed(upgradeHAProxy)), 1},
+		{"each node is drained and rebooted", r.inTurn(r.reboot), 2},
+		{"HAProxy gets a new certificate and a reload", r.inTurn(typed(NewCertificate + " && systemctl reload haproxy")), 0},
 	}
 }
 

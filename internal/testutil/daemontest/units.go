@@ -97,9 +97,12 @@ func (u *Units) begin(name, job string) {
 func (u *Units) ContinueRestart(name string) { u.change(name, func(s *unit) { s.runs = false }) }
 
 // EndKeepAlives implements service.Manager.
-func (u *Units) EndKeepAlives(_ context.Context, name string, d tracker.Drain) api.ProxyReload {
-	if !settings.IsProxy(name) || d.OwnsOthers && !d.Stopping {
+func (u *Units) EndKeepAlives(_ context.Context, name string, _ tracker.Drain) api.ProxyReload {
+	if !settings.IsProxy(name) {
 		return api.ProxyReload{}
+	}
+	if !u.get(name).stopping {
+		return api.ProxyReload{Service: name, Outcome: api.ReloadSkipped, Why: name + " goes on running"}
 	}
 	u.change(name, func(s *unit) { s.reloads++ })
 	return api.ProxyReload{Service: name, Outcome: api.ReloadDone}

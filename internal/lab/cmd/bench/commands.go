@@ -42,7 +42,7 @@ func timedCommands() []timedCommand {
 		all = append(all, timedCommand{label: "`" + c + "`", line: "raftvip " + c})
 	}
 	return append(all,
-		timedCommand{label: "`drain`, with the reload of HAProxy", line: "raftvip drain", after: back},
+		timedCommand{label: "`drain`, with open connections", line: "raftvip drain", after: back},
 		timedCommand{label: "`systemctl restart raftvip`", line: "systemctl restart raftvip", after: "sleep 12"}) // a restart waits for the end of the last
 }
 
