@@ -18,6 +18,7 @@ import (
 
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/display"
+	"github.com/raftvip/raftvip/internal/script"
 )
 
 const (
@@ -86,7 +87,7 @@ func composeMail(e Event, now Present, routerID string, at time.Time) (queuedMai
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s on %s: %s since %s.\n", what, e.Name, routerID, e.What, at.Format(time.RFC3339))
 	if now.Reason != "" {
-		fmt.Fprintf(&b, "Reason: %s\n", display.Line(now.Reason))
+		fmt.Fprintf(&b, "Reason: %s\n", display.Line(script.WithoutOutput(display.WithoutQueries(now.Reason))))
 	}
 	for _, a := range now.Addresses {
 		fmt.Fprintf(&b, "Address: %s\n", a)

@@ -189,6 +189,14 @@ func TestMailSubjectForEachState(t *testing.T) {
 	}
 }
 
+func TestMailOmitsTheOutputOfACheck(t *testing.T) {
+	const failure = "script chk failed (exited with status 1)"
+	l, _ := composeMail(Event{Subject{Instance, "X"}, "FAULT", 1}, Present{Reason: failure + ": login failed with password made-up"}, "lb1", time.Now())
+	if !strings.HasSuffix(l.text, "Reason: "+failure+"\n") {
+		t.Errorf("the mail is %q, want only the reason %q", l.text, failure)
+	}
+}
+
 // trusted is a certificate that this machine takes for that of 127.0.0.1.
 var trusted *tls.Config
 
