@@ -91,6 +91,7 @@ func hedge[Request, Response any](h *hedgedNetwork, id raft.ServerID, target raf
 			select {
 			case <-time.After(time.Duration(h.outbound.heartbeat.Load()) / 3):
 			case <-ctx.Done():
+			case <-h.dialling.Done():
 			}
 		}
 		cancel()

@@ -28,7 +28,7 @@ func NewNetwork(stream *port.StreamLayer, self string, address func() string, he
 
 // Close implements raft.WithClose. It waits until the connections have ended.
 func (n *network) Close() error {
-	n.outbound.close()
+	n.hangUp()
 	return n.inbound.Close()
 }
 

@@ -2,6 +2,7 @@ package group
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -33,7 +34,10 @@ func answerTimeout(heartbeat time.Duration) time.Duration {
 // raft.NetworkTransport. That type allocates 256 KiB for each connection, which with many groups
 // would be most of a node's memory.
 type outbound struct {
-	dial func(nodeID, address string, timeout time.Duration) (net.Conn, error)
+	dial dialFunc
+	// dialling ends when the outbound is closed.
+	dialling context.Context
+	endDials context.CancelFunc
 	// heartbeat is the current heartbeat timeout.
 	heartbeat atomic.Int64
 
@@ -52,8 +56,11 @@ type stream struct {
 	address raft.ServerAddress
 }
 
-func newOutbound(dial func(nodeID, address string, timeout time.Duration) (net.Conn, error), heartbeat time.Duration) *outbound {
+type dialFunc func(ctx context.Context, nodeID, address string) (net.Conn, error)
+
+func newOutbound(dial dialFunc, heartbeat time.Duration) *outbound {
 	o := &outbound{dial: dial, open: make(map[*stream]bool)}
+	o.dialling, o.endDials = context.WithCancel(context.Background())
 	o.Retime(heartbeat)
 	return o
 }
@@ -79,7 +86,9 @@ func (o *outbound) get(node raft.ServerID, address raft.ServerAddress) (*stream,
 		}
 	}
 	o.mu.Unlock()
-	conn, err := o.dial(string(node), string(address), o.timeout())
+	ctx, cancel := context.WithTimeout(o.dialling, o.timeout())
+	defer cancel()
+	conn, err := o.dial(ctx, string(node), string(address))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoStream, err)
 	}
@@ -214,8 +223,9 @@ func (o *outbound) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raf
 // DecodePeer implements raft.Transport.
 func (o *outbound) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// close ends all calls.
-func (o *outbound) close() {
+// hangUp ends all calls, and fails later ones.
+func (o *outbound) hangUp() {
+	o.endDials()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.closed = true

@@ -2,6 +2,7 @@ package group
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -50,11 +51,11 @@ func TestRequestsAreCompatibleWithRaftsTransport(t *testing.T) {
 	})
 	defer peer.Close()
 	dialled := 0
-	o := newOutbound(func(_, address string, timeout time.Duration) (net.Conn, error) {
+	o := newOutbound(func(ctx context.Context, _, address string) (net.Conn, error) {
 		dialled++
-		return net.DialTimeout("tcp", address, timeout)
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}, time.Second)
-	defer o.close()
+	defer o.hangUp()
 	b := peer.LocalAddr()
 	for range 2 { // the second time on the connections that are there
 		var appended raft.AppendEntriesResponse
@@ -80,7 +81,7 @@ func TestRequestsAreCompatibleWithRaftsTransport(t *testing.T) {
 	if dialled != 2 {
 		t.Errorf("%d connections; a snapshot ends its own, and all else uses one", dialled)
 	}
-	o.close()
+	o.hangUp()
 	if err := o.RequestPreVote("b", b, &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{}); err == nil {
 		t.Error("it sends after its end")
 	}
@@ -89,13 +90,13 @@ func TestRequestsAreCompatibleWithRaftsTransport(t *testing.T) {
 // An address can pass to another node. A pooled connection may carry requests only for the node that it was dialled for.
 func TestConnectionIsNotReusedForAnotherNodeAtTheAddress(t *testing.T) {
 	var dialled []string
-	o := newOutbound(func(node, address string, _ time.Duration) (net.Conn, error) {
+	o := newOutbound(func(_ context.Context, node, address string) (net.Conn, error) {
 		dialled = append(dialled, node+"@"+address)
 		near, far := net.Pipe()
 		go serveOne(far)
 		return near, nil
 	}, time.Second)
-	defer o.close()
+	defer o.hangUp()
 	for _, id := range []raft.ServerID{"b", "c", "b", "c"} {
 		if err := o.RequestPreVote(id, "here:1", &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{}); err != nil {
 			t.Fatal(err)
@@ -121,8 +122,9 @@ func serveOne(conn net.Conn) {
 // TestRequestTimeoutFollowsTheHeartbeatTimeout: also after a change of the timeout.
 func TestRequestTimeoutFollowsTheHeartbeatTimeout(t *testing.T) {
 	var dialled time.Duration
-	o := newOutbound(func(_, _ string, timeout time.Duration) (net.Conn, error) {
-		dialled = timeout
+	o := newOutbound(func(ctx context.Context, _, _ string) (net.Conn, error) {
+		deadline, _ := ctx.Deadline()
+		dialled = time.Until(deadline)
 		return nil, net.ErrClosed
 	}, time.Second)
 	for _, c := range []struct{ heartbeat, want time.Duration }{
@@ -131,14 +133,16 @@ func TestRequestTimeoutFollowsTheHeartbeatTimeout(t *testing.T) {
 		{10 * time.Second, 20 * time.Second},
 	} {
 		o.Retime(c.heartbeat)
-		if err := o.RequestVote("b", "b:1", &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}); !errors.Is(err, net.ErrClosed) || dialled != c.want {
-			t.Errorf("%v: dials for %v, want %v (%v)", c.heartbeat, dialled, c.want, err)
-		}
+		testutil.Synctest(t, func(t *testing.T) {
+			if err := o.RequestVote("b", "b:1", &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}); !errors.Is(err, net.ErrClosed) || dialled != c.want {
+				t.Errorf("%v: dials for %v, want %v (%v)", c.heartbeat, dialled, c.want, err)
+			}
+		})
 	}
 	// A node that takes requests and is silent.
 	near, far := net.Pipe()
 	go io.Copy(io.Discard, far)
-	o = newOutbound(func(string, string, time.Duration) (net.Conn, error) { return near, nil }, 0)
+	o = newOutbound(func(context.Context, string, string) (net.Conn, error) { return near, nil }, 0)
 	if err := o.RequestVote("b", "b:1", &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}); err == nil || len(o.open) != 0 {
 		t.Errorf("no answer: %v, %d connections kept", err, len(o.open))
 	}
@@ -173,7 +177,7 @@ func TestSnapshotArrivesOverASlowLink(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		const size = 1 << 20
 		near, far := net.Pipe()
-		o := newOutbound(func(string, string, time.Duration) (net.Conn, error) { return slowConn{near}, nil }, 300*time.Millisecond)
+		o := newOutbound(func(context.Context, string, string) (net.Conn, error) { return slowConn{near}, nil }, 300*time.Millisecond)
 		ended := make(chan error)
 		go func() {
 			ended <- o.InstallSnapshot("b", "b:1", &raft.InstallSnapshotRequest{Size: size}, &raft.InstallSnapshotResponse{},

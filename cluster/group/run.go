@@ -65,9 +65,7 @@ func (g *Group) Run(ctx context.Context) error {
 			tasks.Wait()
 			g.activity.drainTransfers()
 			g.leaveBeats() // ends the heartbeats that wait in a beat
-			// Raft closes the transport. Requests must still be answered until then, or Raft's
-			// goroutines would wait for them.
-			err := g.raft.Shutdown().Error()
+			err := g.shutDownRaft()
 			loops.Wait()
 			close(g.activity.ended)
 			g.activity.calls.Wait()
@@ -123,9 +121,17 @@ func (g *Group) Run(ctx context.Context) error {
 func (g *Group) Close() error {
 	g.leavePair()
 	g.leaveBeats()
-	err := g.raft.Shutdown().Error()
+	err := g.shutDownRaft()
 	close(g.activity.ended)
 	return errors.Join(err, g.trans.Close())
+}
+
+// shutDownRaft waits for Raft's goroutines. Raft then closes the transport. Requests must still be answered until then,
+// or those goroutines would wait for them.
+func (g *Group) shutDownRaft() error {
+	stopped := g.raft.Shutdown()
+	g.trans.endCalls()
+	return stopped.Error()
 }
 
 // leadershipLost ends the lease of the term that this node led. It runs some time after the loss.

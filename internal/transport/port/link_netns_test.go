@@ -79,7 +79,7 @@ func TestSnapshotLeavesTheQueueOfASlowLinkShort(t *testing.T) {
 	l.shell(l.router, "tc qdisc add dev eth0 root tbf rate 4mbit burst 3k limit 50k")
 	const size = 512 << 10
 	layer := l.b.Layer("g")
-	out, err := l.a.Layer("g").Dial("b", portAt(l.hostB.Addr4(netlab.Front)), time.Minute)
+	out, err := l.a.Layer("g").Dial(within(t, time.Minute), "b", portAt(l.hostB.Addr4(netlab.Front)))
 	testutil.Must(t, err)
 	in, err := layer.Accept()
 	testutil.Must(t, err)

@@ -16,6 +16,12 @@ import (
 	"github.com/raftvip/raftvip/internal/transport/pki"
 )
 
+func within(t *testing.T, limit time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	t.Cleanup(cancel)
+	return ctx
+}
+
 // two ports of one cluster, a and b, that run.
 func two(t *testing.T) (a, b *Port) {
 	t.Helper()
@@ -94,7 +100,7 @@ func TestGroupsShareAConnection(t *testing.T) {
 	for _, group := range []string{"default", "g1", "g2"} {
 		echo(b, group)
 		for range 2 {
-			conn, err := a.Layer(group).Dial("b", at, 5*time.Second)
+			conn, err := a.Layer(group).Dial(within(t, 5*time.Second), "b", at)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -129,7 +135,7 @@ func TestGroupsShareAConnection(t *testing.T) {
 	if _, err := said(conns[1], "z"); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("after the end: %v", err)
 	}
-	conn, err := a.Layer("g1").Dial("b", at, 5*time.Second)
+	conn, err := a.Layer("g1").Dial(within(t, 5*time.Second), "b", at)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -145,11 +151,11 @@ func TestSilentConnectionIsReplaced(t *testing.T) {
 	at := b.ln.Addr().String()
 	echo(b, "g1")
 	b.Layer("hung") // accepts, and answers nothing
-	hung, err := a.Layer("hung").Dial("b", at, 5*time.Second)
+	hung, err := a.Layer("hung").Dial(within(t, 5*time.Second), "b", at)
 	if err != nil {
 		t.Fatal(err)
 	}
-	lively, err := a.Layer("g1").Dial("b", at, 5*time.Second)
+	lively, err := a.Layer("g1").Dial(within(t, 5*time.Second), "b", at)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +188,7 @@ func TestSilentConnectionIsReplaced(t *testing.T) {
 	}
 	ask()
 	wait()
-	if _, err := a.Layer("g1").Dial("b", at, 5*time.Second); err != nil {
+	if _, err := a.Layer("g1").Dial(within(t, 5*time.Second), "b", at); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := said(lively, "x"); err == nil {
@@ -249,7 +255,7 @@ func TestWritesAreBatched(t *testing.T) {
 func TestReadsEndWithTheConnection(t *testing.T) {
 	a, b := two(t)
 	echo(b, "g1")
-	conn, err := a.Layer("g1").Dial("b", b.ln.Addr().String(), 5*time.Second)
+	conn, err := a.Layer("g1").Dial(within(t, 5*time.Second), "b", b.ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -156,9 +156,7 @@ func (s *StreamLayer) Close() error {
 func (s *StreamLayer) Addr() net.Addr { return s.queue.Addr() }
 
 // Dial opens a connection for the group's messages to a node.
-func (s *StreamLayer) Dial(nodeID, address string, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
+func (s *StreamLayer) Dial(ctx context.Context, nodeID, address string) (net.Conn, error) {
 	conn, err := s.port.stream(ctx, nodeID, address, s.group != state.DefaultGroup)
 	if err != nil {
 		return nil, err
