@@ -24,6 +24,8 @@ type Table struct {
 	text   string
 	read   time.Time
 	points []string
+	// poolsMounted is the result of askPoolsMounted.
+	poolsMounted time.Duration
 }
 
 // Mounted returns one mount point of each such file system, sorted. It touches none of them, but it can wait for the
@@ -40,7 +42,13 @@ func (t *Table) Mounted() ([]string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if string(text) != t.text || time.Since(t.read) >= bootFor {
-		t.text, t.read, t.points = string(text), time.Now(), beyondBoot(parseMounts(string(text)), bootPoints(root))
+		mounts, boot, pools := parseMounts(string(text)), bootPoints(root), make(map[string]bool)
+		for _, m := range mounts {
+			if m.kind == "zfs" && !pools[m.store] { // one mount point stands for the pool
+				pools[m.store], boot[m.point] = true, boot[m.point] || t.isLocalPool(root, m.store)
+			}
+		}
+		t.text, t.read, t.points = string(text), time.Now(), beyondBoot(mounts, boot)
 	}
 	return t.points, nil
 }

@@ -73,6 +73,25 @@ func TestMounted(t *testing.T) {
 	}
 }
 
+func TestOnlyAPoolOfTheBootIsLocal(t *testing.T) {
+	const mounts = "30 20 0:60 / /tank rw - zfs tank rw\n31 30 0:61 / /tank/a rw - zfs tank/a rw\n"
+	const pair = "\x00\x00\x00\x20\x00\x00\x00\x20\x00\x00\x00\x04name\x00\x00\x00\x09\x00\x00\x00\x01\x00\x00\x00"
+	for name, c := range map[string]struct{ cache, imported, want string }{
+		"imported by the boot":      {pair + "\x04tank", "16480097184", ""},
+		"imported by a hook":        {pair + "\x04tank", "56480097184", "/tank"},
+		"cachefile=none":            {"", "16480097184", "/tank"},
+		"a pool with a longer name": {pair + "\x05tank2\x00\x00\x00", "16480097184", "/tank"},
+	} {
+		root := machine(rootDisk+mounts, "", "")
+		root["etc/zfs/zpool.cache"] = &fstest.MapFile{Data: []byte(c.cache)}
+		root["proc/spl/kstat/zfs/tank/iostats"] = &fstest.MapFile{Data: []byte("25 1 0x01 18 4896 " + c.imported + " 1560546720495438\nname type data\n")}
+		table := Table{Root: root, poolsMounted: 20 * time.Second}
+		if got, err := table.Mounted(); err != nil || !slices.Equal(got, strings.Fields(c.want)) {
+			t.Errorf("%s: Mounted() = %q, %v, want %q", name, got, err, c.want)
+		}
+	}
+}
+
 func TestMountedFollowsChanges(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		root := machine(rootDisk, "", "")
