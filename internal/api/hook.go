@@ -23,7 +23,7 @@ type Hook struct {
 	Output string `json:"output,omitempty"`
 	// Retry is true while the command runs again after a failure. Result and Output are then those of that failure.
 	Retry bool `json:"retry,omitempty"`
-	// Outdated is true if the command ended under hook_overlap, after its state had. Its result is then no failure.
+	// Outdated is true if the command ended under hook_overlap, after its state had, or if a stop has left it running. Its result is then no failure.
 	Outdated bool `json:"outdated,omitempty"`
 }
 
@@ -54,6 +54,8 @@ type MasterHook struct {
 	Hook string `json:"hook"`
 	// Phase is "starting", "waiting", "running", "endless", "retrying" or "failed".
 	Phase HookPhase `json:"phase"`
+	// Disks are the mount points that the command waits for another node to release.
+	Disks []string `json:"disks,omitempty"`
 	// Result and Output describe a failure.
 	Result string `json:"result,omitempty"`
 	Output string `json:"output,omitempty"`

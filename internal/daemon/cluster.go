@@ -144,7 +144,7 @@ func (d *Daemon) describe(h *health.NodeReport) {
 	}
 	h.Drift, h.OnlyInFile = d.file.LastDrift(), d.file.OnlyInFile()
 	h.ConfigError, h.Removal = d.file.NotInForce()
-	h.Announcers, h.MasterHooks = d.observers.Announcers.Status(), d.observers.Hooks.MasterHooks()
+	h.Announcers, h.MasterHooks = d.observers.Announcers.Status(), d.observers.MasterHooks()
 	h.Connections, h.Path, h.Disks = d.connections.Status(), d.clientPath.Report(), d.observers.Disks()
 	if d.kernel.Guard != nil {
 		h.Guard, h.Dropping = string(d.kernel.Guard.Kind()), d.kernel.KeepsDropping()

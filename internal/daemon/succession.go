@@ -24,8 +24,8 @@ import (
 
 const (
 	successionPoll = 10 * time.Millisecond
-	// hookEndsWithin is how long a hook that ends with keepalived may take to free its resources for the next run.
-	hookEndsWithin = 10 * time.Second
+	// readerEndsWithin is how long a FIFO's script that ends with keepalived may take to free its resources for the next run.
+	readerEndsWithin = 10 * time.Second
 	// routesWithin and reportArrives are ample times for adding routes, and for this node's report to reach the other members.
 	routesWithin, reportArrives = 10 * time.Second, time.Second
 
@@ -74,7 +74,8 @@ func (d *Daemon) succeed(ctx context.Context) {
 	if err := os.Remove(keepalived.SuccessionPath); err != nil {
 		d.log.Error("cannot end the migration", "error", err)
 	}
-	d.observers.InheritHooks(legacy.Masters, awaitEndOf(ctx, legacy.Hooks))
+	awaitReaders(ctx, d.file.Config(), legacy.Hooks)
+	d.observers.InheritHooks(legacy.Masters, unfinished(legacy.Hooks))
 }
 
 // awaitLegacy lets this node lead while migrate permits that. It returns nil when ctx ends.
@@ -108,16 +109,32 @@ func addressesOf(c *config.Config, instances []string) (all []vip.Address) {
 	return all
 }
 
-// awaitEndOf waits for keepalived's hooks to end, and returns their lines.
-func awaitEndOf(ctx context.Context, hooks []keepalived.RunningHook) map[config.Pos]bool {
-	ctx, cancel := context.WithTimeout(ctx, hookEndsWithin)
+// awaitReaders waits for the end of keepalived's scripts of FIFOs, but not for the programs that those have started.
+func awaitReaders(ctx context.Context, c *config.Config, hooks []keepalived.RunningHook) {
+	ctx, cancel := context.WithTimeout(ctx, readerEndsWithin)
 	defer cancel()
-	lines := make(map[config.Pos]bool)
 	for _, h := range hooks {
-		for exists(h.PID) && wait.Sleep(ctx, successionPoll) == nil {
+		isReader := slices.ContainsFunc(c.FIFOs, func(f *config.FIFO) bool { return f.Script != nil && slices.Contains(h.Lines, f.Script.Pos) })
+		for isReader && exists(h.PID) && wait.Sleep(ctx, successionPoll) == nil {
+		}
+	}
+}
+
+// unfinished returns the lines of keepalived's hooks, each with a test for what is left of its runs. Only a hook's own
+// process ends with keepalived. The rest of its process group goes on, and may be the application, so nothing is killed.
+func unfinished(hooks []keepalived.RunningHook) map[config.Pos]func() bool {
+	lines := make(map[config.Pos]func() bool)
+	for _, h := range hooks {
+		var gone atomic.Bool // the PID can be used again
+		lingers := func() bool {
+			if !exists(h.PID) && !exists(-h.PID) {
+				gone.Store(true)
+			}
+			return !gone.Load()
 		}
 		for _, line := range h.Lines {
-			lines[line] = true
+			other := lines[line]
+			lines[line] = func() bool { return lingers() || other != nil && other() }
 		}
 	}
 	return lines

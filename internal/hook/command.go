@@ -72,11 +72,23 @@ func (f *follower) execute(ctx context.Context, now Present, c call, overdue fun
 	}
 	entry := api.Hook{Kind: now.Kind, Name: now.Name, Hook: c.hook.Keyword, State: string(now.State)}
 	f.advance(now, func(p *progress) { p.begin(&entry) })
-	r, took := f.record.run(ctx, f.runner, entry, script.Command{
+	runner := f.runner
+	if lingers := f.inherited.Load().lingering(now, c); lingers != nil {
+		wanted, done := f.while(ctx, 0, func(p Present) bool { return c.stillDue(now, p) })
+		defer done()
+		runner = secondRun{runner, lingers, wanted, func() { overtaken.Store(true) }}
+	}
+	r, took := f.record.run(ctx, runner, entry, script.Command{
 		Argv: append(c.hook.Argv[:len(c.hook.Argv):len(c.hook.Argv)], c.words...), User: c.hook.User, Group: c.hook.Group,
 		Policy: file.Global.ScriptPolicy(), Env: environment(now, f.record.before(now.Subject)), Timeout: file.Raft.HookTimeout,
+		Outlives: f.outlivesStop(now),
 	}, func() bool { return overtaken.Load() || f.overlap() && !c.stillDue(now, f.present()) })
 	attrs := []any{"hook", c.hook.Keyword, strings.ToLower(now.Kind), now.Name, "state", now.State, "took", took.Round(time.Millisecond)}
+	if r.Left != nil {
+		f.record.leave(now.Subject, r.Left)
+		f.log.Warn("a hook goes on without the daemon", append(attrs, "pid", r.Left.PID)...)
+		return false
+	}
 	if overtaken.Load() {
 		f.log.Info("a hook of an earlier state has ended", append(attrs, "result", r.Text)...)
 		return false

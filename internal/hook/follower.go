@@ -44,6 +44,7 @@ type follower struct {
 	released AwaitRelease
 	overlap  func() bool
 	routed   func() bool
+	mounted  func(group string) []string
 	wake     chan struct{} // cap 1
 	ended    chan struct{} // closed when it runs nothing more
 
@@ -53,6 +54,8 @@ type follower struct {
 	progress progress // of now
 	requests []request
 	release  Release
+	// disks are the shared ones that were mounted when the pending release began.
+	disks []string
 	// watches are called with each new state, by the context that they end.
 	watches map[context.Context]func(Present)
 	// overtaken counts the commands of older states that still run, and claims those for MASTER that run.
@@ -69,7 +72,7 @@ type follower struct {
 func newFollower(h *Hooks) *follower {
 	return &follower{
 		runner: h.Runner, settings: h.File, log: h.Log, record: h.record, activity: h.activity, order: h.order, released: h.AwaitRelease,
-		overlap: h.overlap, routed: h.routed, wake: make(chan struct{}, 1), ended: make(chan struct{}), watches: make(map[context.Context]func(Present)),
+		overlap: h.overlap, routed: h.routed, mounted: h.Disks, wake: make(chan struct{}, 1), ended: make(chan struct{}), watches: make(map[context.Context]func(Present)),
 	}
 }
 
@@ -160,7 +163,7 @@ func (f *follower) nextState(first bool) Present {
 }
 
 // follow runs the pending commands until those of the subject's last state have run, or final ends.
-// ctx applies to the commands of all earlier states. running ends when the daemon begins to stop.
+// ctx applies to the commands of all earlier states, unless they release a disk. running ends when the daemon begins to stop.
 func (f *follower) follow(running, ctx, final context.Context) {
 	defer f.commands.Wait()
 	defer f.order.setHolds(f, false)
@@ -235,11 +238,21 @@ func (f *follower) catchUp(running, ctx, final context.Context, at *course) (goe
 				calls, all = nil, false
 			}
 		}
+		within := ctx
+		if len(calls) > 0 {
+			f.noteDisks(now)
+			if f.outlivesStop(now) {
+				within = final
+			}
+			if !now.Last {
+				f.awaitLeftover(running, now.Subject)
+			}
+		}
 		for _, c := range calls {
 			if newer = !first && f.present().State != now.State; newer {
 				break
 			}
-			if f.run(ctx, now, c, ended) {
+			if f.run(within, now, c, ended) {
 				next = next.after(now, c)
 			} else {
 				all = false
@@ -248,7 +261,7 @@ func (f *follower) catchUp(running, ctx, final context.Context, at *course) (goe
 		f.advance(now, func(p *progress) { p.finish(now.State, all && !newer) })
 		ended()
 		prepared()
-		if now.State != Master && !newer {
+		if now.State != Master && !newer && final.Err() == nil { // a command that is left running has released nothing yet
 			f.noteRelease(now)
 			f.order.setHolds(f, false)
 		}

@@ -33,6 +33,8 @@ type Config struct {
 	Runner  Runner
 	// AwaitRelease is nil without a cluster.
 	AwaitRelease AwaitRelease
+	// Disks, which may be nil, returns the shared disks of a group that are mounted now.
+	Disks func(group string) []string
 	// Routed, which may be nil, reports whether the cluster is a pair under tiebreak routed.
 	Routed func() bool
 	// Say sends a one-line status to the service manager.
@@ -73,6 +75,9 @@ type Hooks struct {
 
 // New makes the hooks of a node. Nothing is run before Run.
 func New(c Config) *Hooks {
+	if c.Disks == nil {
+		c.Disks = func(string) []string { return nil }
+	}
 	if c.Say == nil {
 		c.Say = func(string) {}
 	}
@@ -116,14 +121,16 @@ func (h *Hooks) Runs() []api.Hook {
 }
 
 // Run follows the state of the instances until ctx ends. Then it waits for released, which is
-// closed when this node has released all addresses. It returns when notify_stop has run, or after
-// stopbudget.Hooks.
+// closed when this node has released all addresses. It returns when notify_stop has run, or when
+// awaitLastCommands leaves it running.
 func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 	// Work continues after ctx ends: first the running commands, then the stop notifications.
 	ordinary, cut := context.WithCancel(context.WithoutCancel(ctx))
 	defer cut()
 	final, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
+	last, leave := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer leave(nil)
 	if !h.begin(ctx) {
 		return
 	}
@@ -136,7 +143,7 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 		stint.Begin()
 		file := h.File()
 		h.followPipes(final, file)
-		h.notifyChanges(ctx, ordinary, final, file)
+		h.notifyChanges(ctx, ordinary, last, file)
 		stint.GiveWay()
 		timer.Stop()
 		if wanted(file) {
@@ -148,6 +155,7 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 		case <-timer.C:
 		}
 	}
+	stopBegan := time.Now()
 	h.order.stop()
 	if !h.relieved.Load() {
 		<-released
@@ -155,7 +163,7 @@ func (h *Hooks) Run(ctx context.Context, released <-chan struct{}) {
 	defer time.AfterFunc(stopbudget.RunningHook, cut).Stop()
 	defer time.AfterFunc(stopbudget.Hooks, end).Stop()
 	h.stop()
-	h.running.Wait()
+	h.awaitLastCommands(stopBegan, leave)
 	for _, p := range h.pipes {
 		p.close()
 	}

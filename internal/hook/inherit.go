@@ -17,6 +17,8 @@ type Inheritance struct {
 	// Unfinished are the positions of the commands that have ended with the predecessor, and must run again.
 	// A FIFO's script then gets the present states.
 	Unfinished map[config.Pos]bool
+	// Lingering reports, for such a command, whether processes of that run are left. It runs again only after them.
+	Lingering map[config.Pos]func() bool
 	// failures are Reported.Failures. Those commands run again, because operators restart the daemon after a repair.
 	failures map[Subject]map[string]script.Result
 	// restarted means that the predecessor was a process of this node.
@@ -27,6 +29,15 @@ type Inheritance struct {
 type inherited struct {
 	done     done
 	failures map[string]script.Result
+	lingers  map[config.Pos]func() bool
+}
+
+// lingering returns the command's entry of Inheritance.Lingering. It returns nil in any other state than the inherited one.
+func (i *inherited) lingering(now Present, c call) func() bool {
+	if i == nil || !i.done.is(now) {
+		return nil
+	}
+	return i.lingers[c.hook.Pos]
 }
 
 // covers reports whether the predecessor has reported a state.
@@ -71,7 +82,7 @@ func (h *Hooks) takeInherited(now Present) bool {
 	covered := h.inheritance.covers(now)
 	delete(h.inheritance.States, now.Subject)
 	if covered {
-		h.followers[now.Subject].inherited.Store(&inherited{h.inheritance.done(now), h.inheritance.failures[now.Subject]})
+		h.followers[now.Subject].inherited.Store(&inherited{h.inheritance.done(now), h.inheritance.failures[now.Subject], h.inheritance.Lingering})
 	}
 	return covered
 }

@@ -58,7 +58,7 @@ func TestInheritedFailureMayComeBeforeTheFirstState(t *testing.T) {
 	testutil.Synctest(t, func(t *testing.T) {
 		b := newBench(t, at(0, 0))
 		f, now := newFollower(b.Hooks), Present{Subject: Subject{Instance, "B"}, State: Master, Hooks: hooksOf("B")}
-		f.inherited.Store(&inherited{done{}.in(now), map[string]script.Result{now.Hooks.Master.Keyword: {Exited: true, Status: 1}}})
+		f.inherited.Store(&inherited{done{}.in(now), map[string]script.Result{now.Hooks.Master.Keyword: {Exited: true, Status: 1}}, nil})
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() { defer close(ended); f.follow(ctx, ctx, ctx) }()

@@ -43,6 +43,8 @@ type recorded struct {
 	Reached map[string]State `json:"reached"`
 	// Runs has the latest run of each command.
 	Runs []api.Hook `json:"runs"`
+	// Left has, for each subject, the command that the last stop has left running.
+	Left map[string]script.Leftover `json:"left,omitempty"`
 	// Told is what the last message about the cluster's health has told.
 	Told Trouble `json:"told,omitzero"`
 }
@@ -62,6 +64,9 @@ func openRecord(path string, log *slog.Logger) *record {
 	}
 	if r.content.Reached == nil {
 		r.content.Reached = make(map[string]State)
+	}
+	if r.content.Left == nil {
+		r.content.Left = make(map[string]script.Leftover)
 	}
 	for i, run := range r.content.Runs {
 		if run.Running {
@@ -134,6 +139,24 @@ func (r *record) rename(s Subject, name string) {
 	r.writer.Start(r.write)
 }
 
+func (r *record) leftover(s Subject) (_ script.Leftover, found bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	left, found := r.content.Left[s.key()]
+	return left, found
+}
+
+// leave notes a subject's command that goes on without the daemon. nil forgets it.
+func (r *record) leave(s Subject, left *script.Leftover) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.content.Left, s.key())
+	if left != nil {
+		r.content.Left[s.key()] = *left
+	}
+	r.writer.Start(r.write)
+}
+
 func (r *record) told() Trouble {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -172,7 +195,7 @@ func (r *record) write() error {
 		return nil
 	}
 	r.mu.Lock()
-	content := recorded{maps.Clone(r.content.Reached), slices.Clone(r.content.Runs), r.content.Told}
+	content := recorded{maps.Clone(r.content.Reached), slices.Clone(r.content.Runs), maps.Clone(r.content.Left), r.content.Told}
 	r.mu.Unlock()
 	b, err := json.MarshalIndent(content, "", "  ")
 	if err == nil {
@@ -192,7 +215,7 @@ func (r *record) run(ctx context.Context, runner Runner, entry api.Hook, c scrip
 	r.ran(entry)
 	result := runner.Run(ctx, c)
 	took := time.Since(begun)
-	entry.Running, entry.Retry, entry.Took, entry.Outdated = false, false, took.Seconds(), outdated != nil && outdated()
+	entry.Running, entry.Retry, entry.Took, entry.Outdated = false, false, took.Seconds(), result.Left != nil || outdated != nil && outdated()
 	entry.Exited, entry.Status, entry.Result, entry.Output = result.Exited, result.Status, result.Text, lastLine(result.Output)
 	r.ran(entry)
 	return result, took

@@ -29,8 +29,7 @@ func (h *Hooks) Release(group string) Release {
 	var all []Release
 	for _, f := range h.followers {
 		f.mu.Lock()
-		// The first hooks after a start can run before the node knows their group.
-		if inGroup := f.now.OwnedBy == group || f.now.Provisional; inGroup && CanRelease(f.now.Hooks) {
+		if f.now.mayBeIn(group) && CanRelease(f.now.Hooks) {
 			all = append(all, f.release)
 		}
 		f.mu.Unlock()
@@ -55,4 +54,51 @@ func (f *follower) noteRelease(now Present) {
 	default:
 		f.release = Doubtful
 	}
+	if now.State == Master || f.release != Pending {
+		f.disks = nil
+	}
+}
+
+// mayBeIn allows for the first hooks after a start, which can run before the node knows their group.
+func (p Present) mayBeIn(group string) bool { return p.OwnedBy == group || p.Provisional }
+
+// noteDisks looks at the mounts before the commands of a pending release. A mount leaves the table when its unmount
+// begins, and the disk is written to until that ends.
+func (f *follower) noteDisks(now Present) {
+	f.mu.Lock()
+	releases := now.State != Master && f.release == Pending
+	f.mu.Unlock()
+	if !releases {
+		return
+	}
+	mounted := f.mounted(now.OwnedBy)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.disks = append(f.disks, mounted...)
+}
+
+// outlivesStop reports whether a stop must not kill the commands of a state.
+func (f *follower) outlivesStop(now Present) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return now.Last || len(f.disks) > 0
+}
+
+// Unmounting returns the shared disks that the running commands of a group, by name, may not have released yet.
+func (h *Hooks) Unmounting(group string) []string {
+	return h.unmounting(func(p Present) bool { return p.mayBeIn(group) })
+}
+
+func (h *Hooks) unmounting(of func(Present) bool) (disks []string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, f := range h.followers {
+		f.mu.Lock()
+		if of(f.now) {
+			disks = append(disks, f.disks...)
+		}
+		f.mu.Unlock()
+	}
+	slices.Sort(disks)
+	return slices.Compact(disks)
 }

@@ -35,11 +35,11 @@ type Legacy struct {
 	PIDs []int `json:"pids"`
 	// Masters are the instances of which it is the master.
 	Masters []string `json:"masters,omitempty"`
-	// Hooks are the hooks that still run. The kernel sends them SIGTERM when keepalived dies.
+	// Hooks are the hooks that still run. The kernel sends them SIGTERM when keepalived dies, but spares their children.
 	Hooks []RunningHook `json:"hooks,omitempty"`
 }
 
-// A RunningHook is a child process of keepalived, with the lines that may have started it.
+// A RunningHook is a child process of keepalived, and leads a process group. It comes with the lines that may have started it.
 type RunningHook struct {
 	PID   int          `json:"pid"`
 	Lines []config.Pos `json:"lines"`

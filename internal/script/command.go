@@ -43,6 +43,8 @@ type Command struct {
 	Env []string
 	// Timeout is the time after which Run stops the command; 0 means no limit.
 	Timeout time.Duration
+	// Outlives lets the command go on when the daemon or the script service ends. See ErrLeave.
+	Outlives bool
 	// Streams connect the caller to the command. With nil the command reads from /dev/null.
 	Streams *Streams
 
@@ -129,13 +131,20 @@ type Result struct {
 	Status int
 	Text   string // such as "succeeded" or "timed out after 10s"
 	Output string // the end of what the command wrote
+	// Left is set if the command still runs.
+	Left *Leftover
 }
 
 // Run runs a command and waits for it. After the command's timeout, or when ctx ends, its process
 // group gets SIGTERM and then SIGKILL. A process that survives SIGKILL is left behind.
 func (r *Executor) Run(ctx context.Context, c Command) Result {
 	c.keepOutput = true
-	return await(ctx, r.Start(c), c.Timeout)
+	p := r.start(c)
+	result := await(ctx, p, c.Timeout)
+	if result.Text == leftRunning {
+		result.Left = p.leave()
+	}
+	return result
 }
 
 func await(ctx context.Context, p Process, timeout time.Duration) Result {
@@ -150,6 +159,9 @@ func await(ctx context.Context, p Process, timeout time.Duration) Result {
 	case <-limit:
 		text = TimedOut(timeout).Text
 	case <-ctx.Done():
+		if errors.Is(context.Cause(ctx), ErrLeave) {
+			return Result{Text: leftRunning, Output: p.Output()}
+		}
 		text = "was ended: " + context.Cause(ctx).Error()
 	}
 	p.Signal(syscall.SIGTERM)

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -51,7 +52,7 @@ func NewExecutor() *Executor {
 }
 
 // Serve forks on behalf of Start until ctx ends. Commands that still run then get
-// SIGTERM from the kernel.
+// SIGTERM from the kernel, unless they have Outlives.
 func (r *Executor) Serve(ctx context.Context) {
 	runtime.LockOSThread()
 	if unix.Gettid() == unix.Getpid() {
@@ -88,8 +89,10 @@ func (f fork) start() error {
 }
 
 // Start starts a command and does not block. A failure to start is an outcome like any other.
-func (r *Executor) Start(c Command) Process {
-	p := &execProcess{end: make(chan Outcome, 1)}
+func (r *Executor) Start(c Command) Process { return r.start(c) }
+
+func (r *Executor) start(c Command) *execProcess {
+	p := &execProcess{end: make(chan Outcome, 1), left: make(chan struct{})}
 	go func() {
 		out := r.perform(c, p)
 		if !out.OK || c.keepOutput {
@@ -138,6 +141,9 @@ func (r *Executor) perform(c Command, p *execProcess) Outcome {
 		return notRun(err)
 	}
 	followed := follow(read, output)
+	if c.Outlives {
+		wait = unless(p.left, wait)
+	}
 	st, err := wait()
 	if held := followed(); held {
 		if err := leave(discarder(read), spawn); err != nil {
@@ -180,6 +186,7 @@ func (r *Executor) spawn(cmd *exec.Cmd, umask Umask, p *execProcess) (waitFunc, 
 	}
 	// Kill fails only if the process group is already gone.
 	p.started(func(sig syscall.Signal) { _ = unix.Kill(-cmd.Process.Pid, sig) })
+	p.pid.Store(int64(cmd.Process.Pid))
 	return func() (syscall.WaitStatus, error) {
 		p.reap(cmd)
 		return cmd.ProcessState.Sys().(syscall.WaitStatus), nil
@@ -226,7 +233,9 @@ func prepare(c Command) (*exec.Cmd, error) {
 			as.Groups = append(as.Groups, uint32(g))
 		}
 	}
-	return scriptCmd(path, c.Argv, append(environment(), c.Env...), as), nil
+	cmd := scriptCmd(path, c.Argv, append(environment(), c.Env...), as)
+	setOutlives(cmd, c.Outlives)
+	return cmd, nil
 }
 
 // scriptCmd is a script that runs as a user, or as this process does if that is nil.
@@ -257,6 +266,9 @@ func (noInterpreterError) Unwrap() error { return syscall.ENOENT }
 type execProcess struct {
 	end  chan Outcome
 	tail tail
+	// left is closed when nobody waits for the run any longer. pid is 0 until it is known.
+	left chan struct{}
+	pid  atomic.Int64
 
 	mu   sync.Mutex
 	kill func(syscall.Signal) // signals the process group; nil before the start and once it is reaped

@@ -18,7 +18,8 @@ import (
 // A daemon in a sandbox has its scripts started by the script service, which runs outside of it.
 // Each run is one connection. The daemon sends one byte with the three standard streams attached,
 // a spawnRequest, and then the number of each signal to deliver; the service answers with one
-// spawnResult. Everything else about a run stays with the daemon.
+// spawnResult. For a command that outlives the daemon, one with only the PID precedes it.
+// Everything else about a run stays with the daemon.
 
 // EnvScriptSocket names the socket of the script service. Without it scripts are the daemon's children.
 const EnvScriptSocket = "RAFTVIP_SCRIPT_SOCKET"
@@ -41,12 +42,14 @@ type spawnRequest struct {
 	Args, Env  [][]byte
 	Credential *syscall.Credential
 	Umask      Umask
+	Outlives   bool
 }
 
 type spawnResult struct {
 	// Errno is why the program could not be started, or 0: then it has ended with Status.
 	Errno  syscall.Errno
 	Status syscall.WaitStatus
+	PID    int
 }
 
 func convertAll[To, From string | []byte](all []From) []To {
@@ -76,7 +79,15 @@ func (r *Executor) spawnRemote(cmd *exec.Cmd, umask Umask, p *execProcess) (wait
 		defer conn.Close()
 		var result spawnResult
 		read := make(chan error, 1)
-		go func() { read <- json.NewDecoder(conn).Decode(&result) }()
+		go func() {
+			in := json.NewDecoder(conn)
+			err := in.Decode(&result)
+			if err == nil && result.PID != 0 {
+				p.pid.Store(int64(result.PID))
+				err = in.Decode(&result)
+			}
+			read <- err
+		}()
 		select {
 		case <-r.stopped:
 			conn.Close()
@@ -133,5 +144,6 @@ func sendRequest(conn *net.UnixConn, cmd *exec.Cmd, umask Umask) error {
 	}
 	return json.NewEncoder(conn).Encode(spawnRequest{
 		Path: []byte(cmd.Path), Args: convertAll[[]byte](cmd.Args), Env: convertAll[[]byte](cmd.Env), Credential: cmd.SysProcAttr.Credential, Umask: umask,
+		Outlives: outlives(cmd),
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"os/exec"
 	"sync"
 	"syscall"
 	"time"
@@ -18,7 +19,7 @@ import (
 )
 
 // ServeScripts runs the script service on the socket at path until ctx ends, and then kills the
-// scripts that still run. It accepts requests only from processes of its own user. ready is called
+// scripts that still run, except those with Command.Outlives. It accepts requests only from processes of its own user. ready is called
 // once the socket listens.
 func ServeScripts(ctx context.Context, path string, ready func()) error {
 	if info, err := os.Lstat(path); err == nil && info.Mode().Type() == fs.ModeSocket {
@@ -57,19 +58,27 @@ func (r *Executor) serveRun(ctx context.Context, conn *net.UnixConn) {
 	defer relaying.Wait()
 	defer conn.Close()
 	p := &execProcess{}
-	defer context.AfterFunc(ctx, func() { conn.Close(); p.Signal(syscall.SIGKILL) })()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
 
 	var result spawnResult
 	in := json.NewDecoder(conn)
 	child, wait, err := r.spawnRequested(conn, in, p)
 	if err == nil {
+		if outlives(child) {
+			wait = unless(ctx.Done(), wait)
+			_ = json.NewEncoder(conn).Encode(spawnResult{PID: child.Process.Pid}) // a failure means that the daemon is gone
+		} else {
+			defer context.AfterFunc(ctx, func() { p.Signal(syscall.SIGKILL) })()
+		}
 		relaying.Go(func() {
 			for sig := syscall.Signal(0); in.Decode(&sig) == nil; {
 				p.Signal(sig)
 			}
 			// This matches the parent-death signal that a child of the daemon would get. It does
 			// not affect a script that has ended, or processes that the script left running.
-			_ = child.Signal(syscall.SIGTERM)
+			if !outlives(child) && ctx.Err() == nil {
+				_ = child.Process.Signal(syscall.SIGTERM)
+			}
 		})
 		result.Status, err = wait()
 	}
@@ -81,7 +90,7 @@ func (r *Executor) serveRun(ctx context.Context, conn *net.UnixConn) {
 	}
 }
 
-func (r *Executor) spawnRequested(conn *net.UnixConn, in *json.Decoder, p *execProcess) (*os.Process, waitFunc, error) {
+func (r *Executor) spawnRequested(conn *net.UnixConn, in *json.Decoder, p *execProcess) (*exec.Cmd, waitFunc, error) {
 	if !sameUser(conn) {
 		return nil, nil, syscall.EACCES
 	}
@@ -98,8 +107,9 @@ func (r *Executor) spawnRequested(conn *net.UnixConn, in *json.Decoder, p *execP
 	}
 	cmd := scriptCmd(string(req.Path), convertAll[string](req.Args), convertAll[string](req.Env), req.Credential)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = streams[0], streams[1], streams[2]
+	setOutlives(cmd, req.Outlives)
 	wait, err := r.spawn(cmd, req.Umask, p)
-	return cmd.Process, wait, err
+	return cmd, wait, err
 }
 
 func sameUser(conn *net.UnixConn) (same bool) {

@@ -32,9 +32,11 @@ func masterHooks(j *judge) {
 				if p.Groups = owned; h.Phase == api.HookRetrying {
 					p.Fix = hint.Say(`raftvip retries it; correct what "journalctl -u raftvip" shows on %s`, n.Name)
 				}
+			case h.Phase == api.HookWaiting && len(h.Disks) > 0:
+				j.Add(pending, n.Name, "%s waits on the owner %s until the previous owner has released the disk at %s", name, n.Name, strings.Join(h.Disks, ", ")).Groups = owned
 			case j.Tiebreak.IsRouted(): // see unfinishedHooks
 			case h.Phase == api.HookWaiting:
-				j.Add(pending, n.Name, "%s waits on the owner %s for earlier hooks, or until the previous owner has released a disk or a cloud's address", name, n.Name).Groups = owned
+				j.Add(pending, n.Name, "%s waits on the owner %s for earlier hooks, or until the previous owner has released a cloud's address", name, n.Name).Groups = owned
 			case h.Phase == api.HookRunning:
 				j.Add(pending, n.Name, "%s has not finished on the owner %s", name, n.Name).Groups = owned
 			}

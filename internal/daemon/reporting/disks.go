@@ -31,12 +31,14 @@ type sharedDisks struct {
 	// owed has the groups for which no successor has heard yet that those disks are free.
 	owed    map[string]bool
 	failing bool // the last look
+	// awaited has what this node's master hooks wait for.
+	awaited map[awaitedFrom][]string
 
 	reported atomic.Pointer[map[string][]string]
 }
 
 func newSharedDisks() *sharedDisks {
-	d := &sharedDisks{own: make(map[string][]string), last: make(map[string][]string), owed: make(map[string]bool)}
+	d := &sharedDisks{own: make(map[string][]string), last: make(map[string][]string), owed: make(map[string]bool), awaited: make(map[awaitedFrom][]string)}
 	d.reported.Store(new(map[string][]string))
 	return d
 }
@@ -100,6 +102,15 @@ func (o *Observers) mounted() []string {
 	return points
 }
 
+// mountedOrUnmounting counts a disk until the commands that release a group have ended.
+func (o *Observers) mountedOrUnmounting(group string) []string {
+	mounted := o.mounted() // first, because the hooks note a disk before it can leave the table
+	return slices.Concat(mounted, without(o.Hooks.Unmounting(group), mounted))
+}
+
+// sharedNow implements hook.Config.Disks.
+func (o *Observers) sharedNow(group string) []string { return o.disks.among(o.mounted(), group, false) }
+
 // canRelease reports whether a hook of some instances could unmount a disk.
 func canRelease(file *config.Config, instances []*config.Instance) bool {
 	return slices.ContainsFunc(instances, func(in *config.Instance) bool { return slices.ContainsFunc(file.HooksOf(in), hook.CanRelease) })
@@ -135,7 +146,7 @@ func (o *Observers) lookAtDisks() (all map[string][]string) {
 		if holds := owning || o.Hooks.Releasing(name); !holds || !canRelease(file, file.Instances) {
 			continue
 		}
-		mounted := o.mounted()
+		mounted := o.mountedOrUnmounting(name)
 		if len(mounted) > 0 && !canRelease(file, o.filedIn(o.Node.State(), name)) {
 			mounted = nil // they go with another group
 		}
@@ -154,7 +165,7 @@ func (o *Observers) lookAtDisks() (all map[string][]string) {
 // heldDisks answers a successor: which disks of a group may this node's hooks still unmount?
 func (o *Observers) heldDisks(name string) (points []string) {
 	if o.Hooks.Release(name) == hook.Pending && o.releases(name) {
-		points = o.disks.among(o.mounted(), name, false)
+		points = o.disks.among(o.mountedOrUnmounting(name), name, false)
 	}
 	if len(points) == 0 {
 		o.disks.settle(name)

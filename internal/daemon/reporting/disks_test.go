@@ -34,8 +34,9 @@ type diskSite struct {
 	mu sync.Mutex
 	// point is where the hooks mount, or "" if they have no disk.
 	point string
-	// An unmount takes releases, and the hook then runs on for lingers.
-	releases, lingers time.Duration
+	// The mount leaves the table after releases. As in Linux, the unmount then writes the cache back, for flushes.
+	releases, flushes time.Duration
+	flushing          *daemontest.Machine
 	busy              bool // an unmount fails
 	promoted          map[*daemontest.Machine]time.Time
 	twice             bool
@@ -48,11 +49,11 @@ type diskHook struct {
 
 func (h diskHook) Run(ctx context.Context, c script.Command) script.Result {
 	h.mu.Lock()
-	point, releases, lingers, busy := h.point, h.releases, h.lingers, h.busy
+	point, releases, flushes, busy := h.point, h.releases, h.flushes, h.busy
 	mounts := slices.Contains(c.Argv, "mount")
 	if mounts {
 		h.promoted[h.on] = time.Now()
-		h.twice = h.twice || slices.ContainsFunc(h.Machines, func(m *daemontest.Machine) bool { return m != h.on && m.Disks.Has(point) })
+		h.twice = h.twice || slices.ContainsFunc(h.Machines, func(m *daemontest.Machine) bool { return m != h.on && (m.Disks.Has(point) || m == h.flushing) })
 	}
 	h.mu.Unlock()
 	switch {
@@ -64,8 +65,12 @@ func (h diskHook) Run(ctx context.Context, c script.Command) script.Result {
 		if wait.Sleep(ctx, releases) != nil {
 			return script.Result{Text: "was killed"}
 		}
+		h.change(func() { h.flushing = h.on })
 		h.on.Disks.Set(point, false)
-		_ = wait.Sleep(ctx, lingers) // a stop may cut it short
+		if wait.Sleep(ctx, flushes) != nil {
+			return script.Result{Text: "was killed"}
+		}
+		h.change(func() { h.flushing = nil })
 	}
 	return script.Result{Exited: true}
 }
@@ -162,14 +167,20 @@ func runDiskCases(t *testing.T, cases map[string]diskCase) {
 }
 
 func TestMasterHookWaitsForASharedDisk(t *testing.T) {
-	const release, stopping = 2 * time.Second, 600 * time.Millisecond
+	const release, slow, stopping = 2 * time.Second, 40 * time.Second, 600 * time.Millisecond
 	withStop := append(slices.Clone(diskHooks), `notify_stop "/bin/true umount"`)
-	takes := func(releases, lingers time.Duration) func(*diskSite) {
-		return func(s *diskSite) { s.change(func() { s.releases, s.lingers = releases, lingers }) }
+	takes := func(releases, flushes time.Duration) func(*diskSite) {
+		return func(s *diskSite) { s.change(func() { s.releases, s.flushes = releases, flushes }) }
 	}
 	runDiskCases(t, map[string]diskCase{
-		"a transfer":                {event: transfer, least: release, most: release + atOnce},
-		"a hook that runs on":       {before: takes(release, time.Minute), event: transfer, least: release, most: release + atOnce},
+		"a transfer":                   {event: transfer, least: release, most: release + atOnce},
+		"a slow unmount":               {before: takes(0, slow), event: transfer, least: slow, most: slow + atOnce},
+		"a slow unmount in a stop":     {hooks: withStop, before: takes(0, slow), event: stop, least: slow, most: stopping + slow + atOnce},
+		"a stop during a slow unmount": {hooks: withStop, before: takes(0, slow), event: func(s *diskSite) { transfer(s); stop(s) }, least: slow, most: slow + atOnce},
+		"a slow unmount after a crash": {
+			before: takes(0, slow), least: slow, most: slow + 5*time.Second,
+			event: func(s *diskSite) { s.a.Kill(); time.Sleep(time.Second); s.a.Start() },
+		},
 		"a hook that hangs":         {before: takes(time.Hour, 0), event: transfer, least: time.Minute, most: time.Minute + atOnce, twice: true},
 		"a pulled cable":            {event: pullCable, least: masterDown, most: masterDown + atOnce},
 		"a cable, with a witness":   {witness: true, event: pullCable, least: masterDown, most: masterDown + atOnce},
@@ -236,19 +247,22 @@ func TestMasterHookWaitsForNoOtherDisk(t *testing.T) {
 		"one mounted in an earlier run": {noDisk: true, before: func(s *diskSite) { later(s); s.moveAndReturn() }, event: losePower, most: atOnce},
 		"one on each machine":           {noDisk: true, before: func(s *diskSite) { s.b.Disks.Set("/backup", true); later(s) }, event: losePower, most: atOnce},
 		"no hook that could unmount it": {noDisk: true, hooks: diskHooks[:1], before: later, event: losePower, most: atOnce},
-		"one beside the shared disk": {
-			atBoot: backup, before: func(s *diskSite) { s.change(func() { s.lingers = time.Minute }) }, event: transfer, least: 2 * time.Second, most: 2*time.Second + atOnce,
-		},
+		"one beside the shared disk":    {atBoot: backup, event: transfer, least: 2 * time.Second, most: 2*time.Second + atOnce},
 	})
 }
 
-func TestStatusSaysWhyTheMasterHookWaits(t *testing.T) {
+func TestStatusAndTransferNameTheAwaitedDisk(t *testing.T) {
 	daemontest.Run(t, diskCase{least: 10 * time.Second, most: 11 * time.Second, event: func(s *diskSite) {
-		s.change(func() { s.releases = 10 * time.Second })
-		transfer(s)
+		s.change(func() { s.releases, s.flushes = 0, 10*time.Second })
+		moved := daemontest.Must[api.TransferResult](s.a, api.PathTransfer, api.TransferRequest{Node: s.b.Name})
+		if !strings.Contains(strings.Join(moved.Warnings, "\n"), "until "+s.a.Name+" has released the disk at /srv") {
+			s.t.Errorf("transfer warns %q, want the mount point", moved.Warnings)
+		}
 		time.Sleep(5 * time.Second)
-		if st := s.b.Status(); st.Health.State != api.Degraded || !strings.Contains(strings.Join(st.Warnings, "\n"), "a disk") {
-			s.t.Errorf("status says %v and %q, want degraded because of a disk", st.Health, st.Warnings)
+		for _, m := range s.Machines {
+			if st := m.Status(); st.Health.State != api.Degraded || !strings.Contains(strings.Join(st.Warnings, "\n"), "the disk at /srv") {
+				s.t.Errorf("status on %v says %v and %q, want degraded because of /srv", m, st.Health, st.Warnings)
+			}
 		}
 	}}.run)
 }

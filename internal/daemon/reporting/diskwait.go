@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/raftvip/raftvip/cluster/state"
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/daemon/grouprunner"
 	"github.com/raftvip/raftvip/internal/wait"
 )
@@ -49,6 +50,7 @@ func (o *Observers) awaitDisks(ctx context.Context, t takeover, n state.NodeReco
 	here := o.mounted()
 	disks, silentSince := without(s.disks, here), s.silentSince
 	limit := t.at.Add(max(unmountWithin, o.File().Raft.HookWait))
+	defer o.showAwaited(t, n, nil)
 	for {
 		giveUp := earlier(silentSince.Add(t.masterDown), limit)
 		held, err := o.askDisks(ctx, n, t.id, giveUp)
@@ -67,6 +69,7 @@ func (o *Observers) awaitDisks(ctx context.Context, t takeover, n state.NodeReco
 			o.Log.Info("hooks wait until the previous owner has unmounted a disk", "member", n.Name, "group", t.name, "mounts", disks)
 		}
 		waited = true
+		o.showAwaited(t, n, disks)
 		if wait.Sleep(ctx, releasePoll) != nil {
 			return true
 		}
@@ -79,4 +82,38 @@ func (o *Observers) askDisks(ctx context.Context, n state.NodeRecord, group stri
 	defer cancel()
 	err = o.Node.Call(ctx, n.Address, pathDisks, group, &points)
 	return points, err
+}
+
+// awaitedFrom names a group, and the ID of a member that holds its disks.
+type awaitedFrom struct{ group, member string }
+
+// showAwaited lets the health report name the disks that a takeover waits for.
+func (o *Observers) showAwaited(t takeover, n state.NodeRecord, disks []string) {
+	o.disks.mu.Lock()
+	defer o.disks.mu.Unlock()
+	from := awaitedFrom{t.name, n.ID}
+	if slices.Equal(o.disks.awaited[from], disks) {
+		return
+	}
+	delete(o.disks.awaited, from)
+	if len(disks) > 0 {
+		o.disks.awaited[from] = disks
+	}
+	o.Inputs.Notify()
+}
+
+// MasterHooks is hook.Hooks.MasterHooks with the disks that they wait for.
+func (o *Observers) MasterHooks() []api.MasterHook {
+	all := o.Hooks.MasterHooks()
+	o.disks.mu.Lock()
+	defer o.disks.mu.Unlock()
+	for i, h := range all {
+		for from, disks := range o.disks.awaited {
+			if from.group == h.Group {
+				all[i].Disks = append(all[i].Disks, without(disks, all[i].Disks)...)
+			}
+		}
+		slices.Sort(all[i].Disks)
+	}
+	return all
 }

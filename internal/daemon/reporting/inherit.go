@@ -26,8 +26,13 @@ func (o *Observers) Succeed(masters []string) {
 }
 
 // InheritHooks starts the hooks in keepalived's states. Call it once, after Succeed.
-func (o *Observers) InheritHooks(masters []string, unfinished map[config.Pos]bool) {
-	o.inheritance <- hook.Inheritance{States: statesOf(o.File(), masters), Unfinished: unfinished}
+// unfinished has the lines of the commands that keepalived ran, each with a test for the processes that are left of that run.
+func (o *Observers) InheritHooks(masters []string, unfinished map[config.Pos]func() bool) {
+	i := hook.Inheritance{States: statesOf(o.File(), masters), Unfinished: make(map[config.Pos]bool), Lingering: unfinished}
+	for line := range unfinished {
+		i.Unfinished[line] = true
+	}
+	o.inheritance <- i
 }
 
 func (o *Observers) awaitInheritance(ctx context.Context) (hook.Inheritance, error) {

@@ -110,8 +110,12 @@ func (o *Observers) filedIn(s *state.State, group string) (out []*config.Instanc
 
 // awaitMember waits for a member's hooks until limit after the takeover, and for its disks beyond that.
 func (o *Observers) awaitMember(ctx context.Context, t takeover, n state.NodeRecord, s suspect, limit time.Duration) {
+	defer o.showAwaited(t, n, nil)
 	for first := true; o.isReleasing(ctx, n, t.id); first = false {
 		if first {
+			if len(s.disks) > 0 {
+				o.showAwaited(t, n, without(s.disks, o.mounted()))
+			}
 			o.Log.Info("hooks wait for those of the previous owner", "member", n.Name, "group", t.name)
 		}
 		s.silentSince = time.Now()

@@ -134,7 +134,7 @@ func New(c Config) *Observers {
 		c.Snapshots.Subscribe(routesSubscriber{o.Routes})
 	}
 	if !c.Witness && c.Node != nil {
-		o.Hooks.AwaitRelease, o.Hooks.Routed = o.awaitRelease, c.Pair.Routed
+		o.Hooks.AwaitRelease, o.Hooks.Disks, o.Hooks.Routed = o.awaitRelease, o.sharedNow, c.Pair.Routed
 		o.Announcers = announce.New(announce.Config{
 			Log: c.Log, Node: c.Node.Self().Name, File: c.File, Instances: o.announced, Lease: c.Runners.Lease, Runner: o.runner, Sockets: c.Runners,
 			Note: c.Runners.Note, Snapshots: c.Snapshots, Changed: c.Inputs,

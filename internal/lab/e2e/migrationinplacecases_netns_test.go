@@ -153,6 +153,19 @@ func TestMigrationCaseInPlaceOfProgramsOfHooks(t *testing.T) {
 			t.Errorf("the programs are the processes %q, want %q as before", after, before)
 		}
 	})
+	t.Run("a child of the hook", func(t *testing.T) {
+		f, lb1, lb2 := newCountedPair(t, "", `notify_master "/usr/bin/sh -c 'sleep 777; true'"`)
+		f.run(lb1, "sed -i '/^ *notify /d' "+keepalivedFile)
+		f.startMasterFirst(documentedVIP)
+		before := f.run(lb1, pidOfApp)
+		f.says(lb1, f.migrateFirst(lb2), "raftvip runs it again")
+		time.Sleep(2 * operatorsPause)
+		if after := f.run(lb1, pidOfApp); after != before {
+			t.Fatalf("the program is the processes %q, want only %q", after, before)
+		}
+		f.run(lb1, "kill "+before)
+		f.prints(lb1, "test $("+pidOfApp+") != "+strings.TrimSpace(before)+" && echo again", "again")
+	})
 	for name, hook := range map[string]string{"the hook itself": "/usr/bin/sleep 777", "after an exec": "/usr/bin/sh -c 'exec sleep 777'"} {
 		t.Run(name, func(t *testing.T) {
 			f, lb1, lb2 := newCountedPair(t, "", `notify_master "`+hook+`"`)

@@ -39,13 +39,14 @@ func (tr *Transfers) AskToTransfer(ctx context.Context, in api.TransferRequest) 
 	in.Group = t.RequestID()
 	api.Progress(ctx, "asking the owner to hand over to %s", cmp.Or(in.Node, "the best other node"))
 	resetWarnings := tr.Traffic.watchResets(ctx, tr.View.LeaderName(t))
+	diskWarnings := tr.watchDisks(t)
 	moved, err := forward.ToLeaderOf(ctx, tr.Forward, t, api.PathTransfer, in, tr.Transfer)
 	if err != nil {
 		return moved, err
 	}
 	api.Progress(ctx, "waiting until %s owns the addresses", moved.To)
 	if err = tr.ownsSoon(ctx, t, moved.To); err == nil {
-		moved.Unconfirmed, moved.Warnings = !tr.Cloud.AwaitProvider(ctx), resetWarnings()
+		moved.Unconfirmed, moved.Warnings = !tr.Cloud.AwaitProvider(ctx), append(diskWarnings(ctx, moved), resetWarnings()...)
 	}
 	return moved, err
 }

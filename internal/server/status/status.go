@@ -379,6 +379,10 @@ func cleanAnnouncers(all []api.Announcer) []api.Announcer {
 func cleanMasterHooks(all []api.MasterHook) (out []api.MasterHook) {
 	for _, h := range all {
 		h.Name, h.Hook, h.Result, h.Output = display.Clean(h.Name), display.Clean(h.Hook), display.Clean(h.Result), display.Clean(h.Output)
+		h.Disks = slices.Clone(h.Disks)
+		for i, point := range h.Disks {
+			h.Disks[i] = display.Clean(point)
+		}
 		out = append(out, h)
 	}
 	return out

@@ -38,7 +38,7 @@ const (
 
 // The commands and the log come last.
 const (
-	// Hooks is for notify_stop. It includes RunningHook, for a command of an earlier state.
+	// Hooks is the wait for notify_stop, which then goes on alone. It includes RunningHook, for a command of an earlier state.
 	Hooks, RunningHook = 12 * time.Second, 4 * time.Second
 	// LastAnswer is for telling the successor that a shared disk is unmounted.
 	LastAnswer = 500 * time.Millisecond
@@ -64,3 +64,12 @@ const (
 	// Service is the longest wait of such a stop.
 	Service = ServiceMove + max(Drain, Provider)
 )
+
+// spare covers the time between the signal and the start of the stop, and the exit itself.
+const spare = 3 * time.Second
+
+// DiskHooks replaces Hooks while a shared disk is held. It counts from the start of the stop, and is all that the
+// later steps leave of Allowed. script is the limit of shutdown_script, or 0 without one.
+func DiskHooks(script time.Duration) time.Duration {
+	return Allowed - spare - LastAnswer - script - Flush
+}

@@ -1,0 +1,129 @@
+package hook
+
+import (
+	"context"
+	"errors"
+	"os/exec"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/internal/script"
+	"github.com/raftvip/raftvip/internal/testutil"
+)
+
+// A leavingRunner counts the commands that a stop kills. It reports left for those that it leaves running.
+type leavingRunner struct {
+	Runner
+	left   *script.Leftover
+	killed atomic.Int32
+}
+
+func (r *leavingRunner) Run(ctx context.Context, c script.Command) script.Result {
+	result := r.Runner.Run(ctx, c)
+	if c.Outlives && errors.Is(context.Cause(ctx), script.ErrLeave) {
+		result.Left = r.left
+	} else if !result.Exited {
+		r.killed.Add(1)
+	}
+	return result
+}
+
+func slowStop(takes time.Duration) func(string, int) (time.Duration, int) {
+	return func(command string, _ int) (time.Duration, int) {
+		if command == "A stop" {
+			return takes, 0
+		}
+		return 0, 0
+	}
+}
+
+func TestStopKillsNoCommandForStop(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct {
+		disk                           bool
+		takes, timeout, script, within time.Duration
+		killed                         int32
+	}{
+		"a quick command":          {takes: 3 * s, within: 3 * s},
+		"a slow one":               {takes: 18 * s, within: 12 * s},
+		"with a disk":              {disk: true, takes: 18 * s, within: 18 * s},
+		"an endless one":           {disk: true, takes: hangs, within: 54500 * time.Millisecond},
+		"before a shutdown_script": {disk: true, takes: hangs, script: 10 * s, within: 44500 * time.Millisecond},
+		"hook_timeout":             {disk: true, takes: hangs, timeout: 5 * s, within: 5 * s, killed: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
+				b := idleBench(t, slowStop(c.takes), func(file *config.Config) {
+					if file.Raft.HookTimeout = c.timeout; c.script > 0 {
+						file.Shutdown = config.Once{Hook: notify("finish"), Timeout: c.script}
+					}
+				})
+				runner := &leavingRunner{Runner: b.run}
+				if b.Runner = runner; c.disk {
+					b.Disks = func(string) []string { return []string{"/srv"} }
+				}
+				b.start().is(Master, 1, s)
+				if took, killed := b.end(), runner.killed.Load(); took != c.within || killed != c.killed {
+					t.Errorf("the stop took %v and killed %d commands, want %v and %d", took, killed, c.within, c.killed)
+				}
+			})
+		})
+	}
+}
+
+func TestNextDaemonWaitsForACommandThatWasLeftRunning(t *testing.T) {
+	process := exec.Command("cat")
+	stdin, err := process.StdinPipe()
+	testutil.Must(t, err)
+	testutil.Must(t, process.Start())
+	testutil.Synctest(t, func(t *testing.T) {
+		first := idleBench(t, slowStop(hangs))
+		first.Runner = &leavingRunner{Runner: first.run, left: script.LeftoverOf(process.Process.Pid)}
+		first.start().is(Master, 1, time.Second)
+		first.end()
+
+		b := idleBench(t, at(0, 0))
+		b.record = openRecord(first.Path, b.Log)
+		b.start().is(Backup, 1, 5*time.Second)
+		if b.want(); !b.Activity("default").Running {
+			t.Error("a failback would not wait")
+		}
+		testutil.Must(t, errors.Join(stdin.Close(), process.Wait()))
+		time.Sleep(time.Second)
+		b.want("5.1s A backup")
+		for _, run := range b.Runs() {
+			if run.Failed() {
+				t.Errorf("%+v counts as a failure", run)
+			}
+		}
+		b.end()
+	})
+}
+
+func TestInheritedHookRunsAgainOnlyAfterItsProcesses(t *testing.T) {
+	for name, c := range map[string]struct {
+		next State
+		want []string
+	}{
+		"the state lasts": {Master, []string{"30s A master"}},
+		"a newer state":   {Backup, []string{"20s A backup"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
+				b, began := idleBench(t, at(0, 0), func(c *config.Config) { c.Instances[0].Hooks.Master.Pos = promotion }), time.Now()
+				b.Inherit = func(context.Context) (Inheritance, error) {
+					return Inheritance{
+						States: map[Subject]State{{Instance, "A"}: Master}, Unfinished: map[config.Pos]bool{promotion: true},
+						Lingering: map[config.Pos]func() bool{promotion: func() bool { return time.Since(began) < 30*time.Second }},
+					}, nil
+				}
+				b.start().is(Master, 1, 20*time.Second)
+				b.is(c.next, 1, 20*time.Second)
+				b.want(c.want...)
+				b.end()
+			})
+		})
+	}
+}
