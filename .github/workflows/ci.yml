@@ -1,15 +1,10 @@
-# The stages of .ci/run, each on a machine of its own. Every job has the same Go, which also builds a release.
+# The stages of .ci/run, each on a machine of its own. Every job has the same Go.
 # setup-go hashes files for its cache key, and only the first job saves a key. bin/cache-key gives each stage its own.
 name: ci
 on:
   push:
     branches: [main]
   pull_request:
-  workflow_call: # by release
-    outputs:
-      go-version:
-        description: The Go that ran the tests
-        value: ${{ jobs.version.outputs.go }}
 permissions:
   contents: read
 jobs:

@@ -1,4 +1,4 @@
-# The parts of .ci/nightly. Each has a machine of its own, because a job may run for only six hours.
+# The parts of the suites in .ci/nightly. Each has a machine of its own, because a job may run for only six hours.
 name: nightly
 on:
   schedule:
@@ -47,4 +47,4 @@ jobs:
       - run: .ci/nightly ${{ matrix.part }}
       - uses: actions/upload-artifact@v4
         if: failure()
-        with: {name: "${{ matrix.part }}", path: bin/nightly}
+        with: {name: "nightly-${{ strategy.job-index }}", path: bin/nightly}
