@@ -35,8 +35,10 @@ func shipped(t *testing.T, file string) string {
 
 // TestEachNightlyTestBelongsToAPart: the nightly run selects its tests by name, so another name would never run.
 func TestEachNightlyTestBelongsToAPart(t *testing.T) {
-	commands := slices.Collect(strings.Lines(output(t, ".ci/nightly", "-list") + output(t, "make", "--dry-run", "recipes")))
-	runFlag, testName := regexp.MustCompile(`-tags nightly .*-run +'?([^'"\s]+)`), regexp.MustCompile(`(?m)^func (Test\w+)\(t `)
+	listed := output(t, ".ci/nightly", "-list") + output(t, ".ci/nightly", "-quick", "-list")
+	listed = strings.ReplaceAll(listed, `"$(cat .ci/long-guides)"`, strings.TrimSpace(shipped(t, ".ci/long-guides")))
+	commands := slices.Collect(strings.Lines(listed + output(t, "make", "--dry-run", "recipes")))
+	runFlag, testName := regexp.MustCompile(`-tags nightly .*-run +'?([^'\s]+)`), regexp.MustCompile(`(?m)^func (Test\w+)\(t `)
 	for file := range strings.FieldsSeq(output(t, "grep", "-rlE", "--include=*_test.go", "^//go:build nightly", "cluster", "cmd", "internal", "vip", "vrrpcompat")) {
 		for _, test := range testName.FindAllStringSubmatch(shipped(t, file), -1) {
 			selects := func(command string) bool {
