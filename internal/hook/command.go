@@ -73,7 +73,7 @@ func (f *follower) execute(ctx context.Context, now Present, c call, overdue fun
 	entry := api.Hook{Kind: now.Kind, Name: now.Name, Hook: c.hook.Keyword, State: string(now.State)}
 	f.advance(now, func(p *progress) { p.begin(&entry) })
 	runner := f.runner
-	if lingers := f.inherited.Load().lingering(now, c); lingers != nil {
+	if lingers := f.inherited.Load().lingering(c); lingers != nil {
 		wanted, done := f.while(ctx, 0, func(p Present) bool { return c.stillDue(now, p) })
 		defer done()
 		runner = secondRun{runner, lingers, wanted, func() { overtaken.Store(true) }}
@@ -85,7 +85,7 @@ func (f *follower) execute(ctx context.Context, now Present, c call, overdue fun
 	}, func() bool { return overtaken.Load() || f.overlap() && !c.stillDue(now, f.present()) })
 	attrs := []any{"hook", c.hook.Keyword, strings.ToLower(now.Kind), now.Name, "state", now.State, "took", took.Round(time.Millisecond)}
 	if r.Left != nil {
-		f.record.leave(now.Subject, r.Left)
+		f.record.leave(now.Subject, &leftover{*r.Left, entry.Hook, time.Now().Add(-took).Round(0)})
 		f.log.Warn("a hook goes on without the daemon", append(attrs, "pid", r.Left.PID)...)
 		return false
 	}

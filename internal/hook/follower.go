@@ -82,6 +82,7 @@ func (f *follower) update(now Present) {
 	defer f.mu.Unlock()
 	old := f.now
 	f.now = now
+	f.inherited.Store(f.inherited.Load().in(now))
 	if !f.progress.of.is(now) {
 		f.progress = f.progress.next(now, time.Now())
 	}

@@ -33,7 +33,7 @@ type Config struct {
 	Runner  Runner
 	// AwaitRelease is nil without a cluster.
 	AwaitRelease AwaitRelease
-	// Disks, which may be nil, returns the shared disks of a group that are mounted now.
+	// Disks, which may be nil, returns the shared disks of a group that are mounted or being unmounted.
 	Disks func(group string) []string
 	// Routed, which may be nil, reports whether the cluster is a pair under tiebreak routed.
 	Routed func() bool

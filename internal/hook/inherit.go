@@ -32,12 +32,21 @@ type inherited struct {
 	lingers  map[config.Pos]func() bool
 }
 
-// lingering returns the command's entry of Inheritance.Lingering. It returns nil in any other state than the inherited one.
-func (i *inherited) lingering(now Present, c call) func() bool {
-	if i == nil || !i.done.is(now) {
+// lingering returns a command's entry of Inheritance.Lingering, or nil.
+func (i *inherited) lingering(c call) func() bool {
+	if i == nil {
 		return nil
 	}
 	return i.lingers[c.hook.Pos]
+}
+
+// in forgets the predecessor's processes once the inherited state has ended. They may be the application, and a later
+// demotion must not wait for that.
+func (i *inherited) in(now Present) *inherited {
+	if i == nil || i.lingers == nil || i.done.is(now) {
+		return i
+	}
+	return &inherited{i.done, i.failures, nil}
 }
 
 // covers reports whether the predecessor has reported a state.

@@ -1,6 +1,7 @@
 package hook
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -41,18 +42,32 @@ func (h *Hooks) awaitLastCommands(stopBegan time.Time, leave context.CancelCause
 	}
 }
 
-// awaitLeftover waits for a command that the last daemon has left running, as long as for any command of an earlier state.
+// A leftover is a command that a stop has left running.
+type leftover struct {
+	script.Leftover
+	Hook  string    `json:"hook"`
+	Began time.Time `json:"began"`
+}
+
+// awaitLeftover waits for such a command of the last daemon, as long as for any command of an earlier state.
 func (f *follower) awaitLeftover(ctx context.Context, s Subject) {
 	left, found := f.record.leftover(s)
 	if !found {
 		return
 	}
+	timeout := f.settings().Raft.HookTimeout
+	limit := time.Now().Add(cmp.Or(timeout, outdatedAfter) - max(time.Since(left.Began), 0))
 	if left.Runs() {
 		f.log.Info("hooks wait for one that the last stop has left running", "name", s.Name, "pid", left.PID)
 	}
-	for began := time.Now(); left.Runs() && time.Since(began) < outdatedAfter; {
+	for left.Runs() && time.Now().Before(limit) {
 		if wait.Sleep(ctx, leftoverPoll) != nil {
 			return
+		}
+	}
+	if timeout > 0 {
+		if err := left.Kill(); err != nil {
+			f.log.Warn("cannot end a hook that the last stop has left running", "name", s.Name, "pid", left.PID, "error", err)
 		}
 	}
 	f.record.leave(s, nil)

@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"os/exec"
+	"slices"
+	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/script"
 	"github.com/raftvip/raftvip/internal/testutil"
@@ -74,28 +78,67 @@ func TestStopKillsNoCommandForStop(t *testing.T) {
 }
 
 func TestNextDaemonWaitsForACommandThatWasLeftRunning(t *testing.T) {
-	process := exec.Command("cat")
-	stdin, err := process.StdinPipe()
-	testutil.Must(t, err)
-	testutil.Must(t, process.Start())
-	testutil.Synctest(t, func(t *testing.T) {
-		first := idleBench(t, slowStop(hangs))
-		first.Runner = &leavingRunner{Runner: first.run, left: script.LeftoverOf(process.Process.Pid)}
-		first.start().is(Master, 1, time.Second)
-		first.end()
+	// The command has run for 12 s when the next daemon starts.
+	for name, c := range map[string]struct {
+		ends, killed bool
+		timeout      time.Duration
+		want         string
+	}{
+		"it ends":      {ends: true, want: "5.1s A backup"},
+		"it hangs":     {want: "48s A backup"},
+		"hook_timeout": {timeout: 20 * time.Second, killed: true, want: "8s A backup"},
+	} {
+		process := exec.Command("cat")
+		process.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+		stdin, err := process.StdinPipe()
+		testutil.Must(t, err)
+		testutil.Must(t, process.Start())
+		end := sync.OnceValue(func() error { return errors.Join(stdin.Close(), process.Wait()) })
+		limited := func(file *config.Config) { file.Raft.HookTimeout = c.timeout }
+		t.Run(name, func(t *testing.T) {
+			testutil.Synctest(t, func(t *testing.T) {
+				first := idleBench(t, slowStop(hangs), limited)
+				first.Runner = &leavingRunner{Runner: first.run, left: script.LeftoverOf(process.Process.Pid)}
+				first.start().is(Master, 1, time.Second)
+				first.end()
 
-		b := idleBench(t, at(0, 0))
-		b.record = openRecord(first.Path, b.Log)
-		b.start().is(Backup, 1, 5*time.Second)
-		if b.want(); !b.Activity("default").Running {
-			t.Error("a failback would not wait")
-		}
-		testutil.Must(t, errors.Join(stdin.Close(), process.Wait()))
-		time.Sleep(time.Second)
-		b.want("5.1s A backup")
-		for _, run := range b.Runs() {
-			if run.Failed() {
-				t.Errorf("%+v counts as a failure", run)
+				b := idleBench(t, at(0, 0), limited)
+				b.record = openRecord(first.Path, b.Log)
+				b.start().is(Backup, 1, 5050*time.Millisecond)
+				if b.want(); !b.Activity("default").Running || !slices.ContainsFunc(b.Runs(), func(run api.Hook) bool { return run.Running }) {
+					t.Errorf("a failback would not wait, or status has no running command in %+v", b.Runs())
+				}
+				if c.ends {
+					testutil.Must(t, end())
+				}
+				time.Sleep(time.Minute)
+				b.want(c.want)
+				if slices.ContainsFunc(b.Runs(), api.Hook.Failed) {
+					t.Errorf("one of %+v counts as a failure", b.Runs())
+				}
+				b.end()
+			})
+			if err := end(); (err != nil) != c.killed {
+				t.Errorf("the command ends with %v; killed should be %t", err, c.killed)
+			}
+		})
+	}
+}
+
+func TestOvertakenReleaseStillHoldsItsDisk(t *testing.T) {
+	testutil.Synctest(t, func(t *testing.T) {
+		b := idleBench(t, func(command string, run int) (time.Duration, int) {
+			if command == "A backup" {
+				return 10 * time.Second, 0
+			}
+			return 0, 0
+		}, overlapping)
+		b.Disks = func(string) []string { return []string{"/srv"} }
+		b.start().is(Master, 1, time.Second)
+		b.is(Backup, 1, 2*time.Second)
+		for _, want := range [][]string{{"/srv"}, nil} {
+			if b.is(Fault, 1, 5*time.Second); !slices.Equal(b.Unmounting("default"), want) {
+				t.Errorf("Unmounting = %q, want %q", b.Unmounting("default"), want)
 			}
 		}
 		b.end()
@@ -104,23 +147,26 @@ func TestNextDaemonWaitsForACommandThatWasLeftRunning(t *testing.T) {
 
 func TestInheritedHookRunsAgainOnlyAfterItsProcesses(t *testing.T) {
 	for name, c := range map[string]struct {
-		next State
-		want []string
+		states []State
+		want   []string
 	}{
-		"the state lasts": {Master, []string{"30s A master"}},
-		"a newer state":   {Backup, []string{"20s A backup"}},
+		"the state lasts":   {[]State{Backup, Backup, Backup}, []string{"30s A backup"}},
+		"a newer state":     {[]State{Backup, Master, Master}, []string{"12s A master"}},
+		"the state returns": {[]State{Backup, Master, Backup}, []string{"12s A master", "24s A backup"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testutil.Synctest(t, func(t *testing.T) {
-				b, began := idleBench(t, at(0, 0), func(c *config.Config) { c.Instances[0].Hooks.Master.Pos = promotion }), time.Now()
+				b, began := idleBench(t, at(0, 0), func(c *config.Config) { c.Instances[0].Hooks.Backup.Pos = promotion }), time.Now()
 				b.Inherit = func(context.Context) (Inheritance, error) {
 					return Inheritance{
-						States: map[Subject]State{{Instance, "A"}: Master}, Unfinished: map[config.Pos]bool{promotion: true},
+						States: map[Subject]State{{Instance, "A"}: Backup}, Unfinished: map[config.Pos]bool{promotion: true},
 						Lingering: map[config.Pos]func() bool{promotion: func() bool { return time.Since(began) < 30*time.Second }},
 					}, nil
 				}
-				b.start().is(Master, 1, 20*time.Second)
-				b.is(c.next, 1, 20*time.Second)
+				b.start()
+				for _, s := range c.states {
+					b.is(s, 1, 12*time.Second)
+				}
 				b.want(c.want...)
 				b.end()
 			})

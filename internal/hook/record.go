@@ -44,7 +44,7 @@ type recorded struct {
 	// Runs has the latest run of each command.
 	Runs []api.Hook `json:"runs"`
 	// Left has, for each subject, the command that the last stop has left running.
-	Left map[string]script.Leftover `json:"left,omitempty"`
+	Left map[string]leftover `json:"left,omitempty"`
 	// Told is what the last message about the cluster's health has told.
 	Told Trouble `json:"told,omitzero"`
 }
@@ -66,7 +66,7 @@ func openRecord(path string, log *slog.Logger) *record {
 		r.content.Reached = make(map[string]State)
 	}
 	if r.content.Left == nil {
-		r.content.Left = make(map[string]script.Leftover)
+		r.content.Left = make(map[string]leftover)
 	}
 	for i, run := range r.content.Runs {
 		if run.Running {
@@ -139,7 +139,7 @@ func (r *record) rename(s Subject, name string) {
 	r.writer.Start(r.write)
 }
 
-func (r *record) leftover(s Subject) (_ script.Leftover, found bool) {
+func (r *record) leftover(s Subject) (_ leftover, found bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	left, found := r.content.Left[s.key()]
@@ -147,7 +147,7 @@ func (r *record) leftover(s Subject) (_ script.Leftover, found bool) {
 }
 
 // leave notes a subject's command that goes on without the daemon. nil forgets it.
-func (r *record) leave(s Subject, left *script.Leftover) {
+func (r *record) leave(s Subject, left *leftover) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.content.Left, s.key())
@@ -183,7 +183,13 @@ func (r *record) forget(keyword string) {
 func (r *record) runs() []api.Hook {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clone(r.content.Runs)
+	runs := slices.Clone(r.content.Runs)
+	for i, run := range runs {
+		if left, found := r.content.Left[Subject{run.Kind, run.Name}.key()]; found && left.Hook == run.Hook && left.Runs() {
+			runs[i].Running = true
+		}
+	}
+	return runs
 }
 
 // flush waits briefly for the file to be written.

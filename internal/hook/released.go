@@ -48,6 +48,7 @@ func (f *follower) noteRelease(now Present) {
 	case now.State == Master:
 		f.release = Pending
 	case now.State == Unknown:
+	case f.overtaken > f.claims: // an earlier release still runs, and the commands of this state are repeated after it
 	case now.State == Stop && !hasCommands: // a restarted daemon will run notify_backup
 	case hasCommands && f.progress.of.is(now) && len(f.progress.failures) == 0:
 		f.release = Released
@@ -74,7 +75,7 @@ func (f *follower) noteDisks(now Present) {
 	mounted := f.mounted(now.OwnedBy)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.disks = append(f.disks, mounted...)
+	f.disks = slices.Compact(slices.Sorted(slices.Values(append(f.disks, mounted...))))
 }
 
 // outlivesStop reports whether a stop must not kill the commands of a state.

@@ -41,6 +41,14 @@ func (l Leftover) Runs() bool {
 	return now != nil && *now == l
 }
 
+// Kill ends the command's process group, unless the command has ended.
+func (l Leftover) Kill() error {
+	if !l.Runs() {
+		return nil
+	}
+	return syscall.Kill(-l.PID, syscall.SIGKILL)
+}
+
 func setOutlives(cmd *exec.Cmd, outlives bool) {
 	if outlives {
 		cmd.SysProcAttr.Pdeathsig = 0

@@ -28,6 +28,8 @@ type sharedDisks struct {
 	own map[string][]string
 	// last are the other disks, as of the last look that this node took as the owner.
 	last map[string][]string
+	// seen has when such a look last found each of them.
+	seen map[string]map[string]time.Time
 	// owed has the groups for which no successor has heard yet that those disks are free.
 	owed    map[string]bool
 	failing bool // the last look
@@ -38,7 +40,10 @@ type sharedDisks struct {
 }
 
 func newSharedDisks() *sharedDisks {
-	d := &sharedDisks{own: make(map[string][]string), last: make(map[string][]string), owed: make(map[string]bool), awaited: make(map[awaitedFrom][]string)}
+	d := &sharedDisks{
+		own: make(map[string][]string), last: make(map[string][]string), seen: make(map[string]map[string]time.Time),
+		owed: make(map[string]bool), awaited: make(map[awaitedFrom][]string),
+	}
 	d.reported.Store(new(map[string][]string))
 	return d
 }
@@ -68,8 +73,27 @@ func (d *sharedDisks) among(mounted []string, group string, owning bool) []strin
 	points = points[:min(len(points), maxDisks)]
 	if owning {
 		d.last[group], d.owed[group] = points, len(points) > 0
+		d.seeLocked(group, points)
 	}
 	return points
+}
+
+func (d *sharedDisks) seeLocked(group string, points []string) {
+	maps.DeleteFunc(d.seen[group], func(_ string, at time.Time) bool { return time.Since(at) >= unmountWithin })
+	for _, point := range points {
+		if d.seen[group] == nil {
+			d.seen[group] = make(map[string]time.Time)
+		}
+		d.seen[group][point] = time.Now()
+	}
+}
+
+// recent returns the disks that this node had as the owner so lately that their unmount may still run.
+func (d *sharedDisks) recent(group string) []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.seeLocked(group, nil)
+	return slices.Sorted(maps.Keys(d.seen[group]))
 }
 
 func (d *sharedDisks) lastOf(group string) []string {
@@ -78,10 +102,10 @@ func (d *sharedDisks) lastOf(group string) []string {
 	return d.last[group]
 }
 
-func (d *sharedDisks) settle(group string) {
+func (d *sharedDisks) owe(group string, answer bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	delete(d.owed, group)
+	d.owed[group] = answer
 }
 
 func (d *sharedDisks) owesAnswer() bool {
@@ -102,14 +126,20 @@ func (o *Observers) mounted() []string {
 	return points
 }
 
-// mountedOrUnmounting counts a disk until the commands that release a group have ended.
+// mountedOrUnmounting counts a disk until the commands that release a group have ended. In a shutdown, systemd can begin
+// the unmount before those commands, so the recent disks count too.
 func (o *Observers) mountedOrUnmounting(group string) []string {
-	mounted := o.mounted() // first, because the hooks note a disk before it can leave the table
-	return slices.Concat(mounted, without(o.Hooks.Unmounting(group), mounted))
+	points := o.mounted() // first, because the hooks note a disk before it can leave the table
+	for _, more := range [][]string{o.Hooks.Unmounting(group), o.disks.recent(group)} {
+		points = slices.Concat(points, without(more, points))
+	}
+	return points
 }
 
 // sharedNow implements hook.Config.Disks.
-func (o *Observers) sharedNow(group string) []string { return o.disks.among(o.mounted(), group, false) }
+func (o *Observers) sharedNow(group string) []string {
+	return o.disks.among(o.mountedOrUnmounting(group), group, false)
+}
 
 // canRelease reports whether a hook of some instances could unmount a disk.
 func canRelease(file *config.Config, instances []*config.Instance) bool {
@@ -146,7 +176,10 @@ func (o *Observers) lookAtDisks() (all map[string][]string) {
 		if holds := owning || o.Hooks.Releasing(name); !holds || !canRelease(file, file.Instances) {
 			continue
 		}
-		mounted := o.mountedOrUnmounting(name)
+		mounted := o.mounted()
+		if !owning {
+			mounted = o.mountedOrUnmounting(name)
+		}
 		if len(mounted) > 0 && !canRelease(file, o.filedIn(o.Node.State(), name)) {
 			mounted = nil // they go with another group
 		}
@@ -167,9 +200,7 @@ func (o *Observers) heldDisks(name string) (points []string) {
 	if o.Hooks.Release(name) == hook.Pending && o.releases(name) {
 		points = o.disks.among(o.mountedOrUnmounting(name), name, false)
 	}
-	if len(points) == 0 {
-		o.disks.settle(name)
-	}
+	o.disks.owe(name, len(points) > 0)
 	return points
 }
 

@@ -50,7 +50,7 @@ type diskHook struct {
 func (h diskHook) Run(ctx context.Context, c script.Command) script.Result {
 	h.mu.Lock()
 	point, releases, flushes, busy := h.point, h.releases, h.flushes, h.busy
-	mounts := slices.Contains(c.Argv, "mount")
+	mounts, begun := slices.Contains(c.Argv, "mount"), h.flushing == h.on
 	if mounts {
 		h.promoted[h.on] = time.Now()
 		h.twice = h.twice || slices.ContainsFunc(h.Machines, func(m *daemontest.Machine) bool { return m != h.on && (m.Disks.Has(point) || m == h.flushing) })
@@ -61,7 +61,7 @@ func (h diskHook) Run(ctx context.Context, c script.Command) script.Result {
 		h.on.Disks.Set(point, point != "")
 	case busy:
 		return script.Result{Exited: true, Status: 32}
-	case point == "" || h.on.Disks.Has(point):
+	case point == "" || begun || h.on.Disks.Has(point):
 		if wait.Sleep(ctx, releases) != nil {
 			return script.Result{Text: "was killed"}
 		}
@@ -177,6 +177,10 @@ func TestMasterHookWaitsForASharedDisk(t *testing.T) {
 		"a slow unmount":               {before: takes(0, slow), event: transfer, least: slow, most: slow + atOnce},
 		"a slow unmount in a stop":     {hooks: withStop, before: takes(0, slow), event: stop, least: slow, most: stopping + slow + atOnce},
 		"a stop during a slow unmount": {hooks: withStop, before: takes(0, slow), event: func(s *diskSite) { transfer(s); stop(s) }, least: slow, most: slow + atOnce},
+		"an unmount that a shutdown has begun": {
+			hooks: withStop, before: takes(0, slow), least: slow, most: stopping + slow + atOnce,
+			event: func(s *diskSite) { s.change(func() { s.flushing = s.a }); s.a.Disks.Set("/srv", false); stop(s) },
+		},
 		"a slow unmount after a crash": {
 			before: takes(0, slow), least: slow, most: slow + 5*time.Second,
 			event: func(s *diskSite) { s.a.Kill(); time.Sleep(time.Second); s.a.Start() },

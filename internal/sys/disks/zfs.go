@@ -42,7 +42,7 @@ func importedAt(root fs.FS, pool string) time.Duration {
 	return 0
 }
 
-// askPoolsMounted returns the time since the boot at which "zfs mount -a" ended. If that is unknown it returns 0, and pools count as shared.
+// askPoolsMounted returns the time since the boot at which "zfs mount -a" ended. If that is unknown it returns 0, and every import was later.
 func (t *Table) askPoolsMounted() time.Duration {
 	if t.Root != nil {
 		return 0
