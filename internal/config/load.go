@@ -20,10 +20,8 @@ import (
 type Options struct {
 	// HostName is this node's host name. Default: os.Hostname().
 	HostName string
-	// ConfigID selects @id lines. Default: HostName up to the first dot.
+	// ConfigID selects @id lines, and is the value of ${_INSTANCE}. Default: HostName up to the first dot.
 	ConfigID string
-	// Instance is the value of ${_INSTANCE}.
-	Instance string
 	// AllIncludes: a missing include is an error.
 	AllIncludes bool
 	// AllVRRP makes "vrrp only" the default for instances, which matches keepalived.
@@ -179,7 +177,7 @@ func newLoader(opt Options) *loader {
 }
 
 func (l *loader) parserOptions() syntax.Options {
-	return syntax.Options{ConfigID: l.opt.ConfigID, Instance: l.opt.Instance, AllIncludes: l.opt.AllIncludes, FS: l.opt.FS, Env: l.opt.Env}
+	return syntax.Options{ConfigID: l.opt.ConfigID, AllIncludes: l.opt.AllIncludes, FS: l.opt.FS, Env: l.opt.Env}
 }
 
 func (l *loader) load(tree *syntax.Tree, problems []syntax.Problem) (*Config, []Diagnostic) {

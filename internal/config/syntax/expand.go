@@ -67,12 +67,13 @@ func matchDefinition(line string) (name, value string, ok bool) {
 }
 
 // expand replaces the definitions used in a line. Several lines are returned if
-// a value has several; these are to be processed like lines of the file.
+// a value has several; these are to be processed like lines of the file. So is a line
+// that has got a condition, whose rest is left as typed: it may not count, or be a definition.
 func (p *parser) expand(text string, pos Pos) (lines []string, ok bool) {
-	expansions := 0
+	expansions, hadCondition := 0, strings.HasPrefix(text, "@")
 	for i := 0; ; {
 		dollar := strings.IndexByte(text[i:], '$')
-		if dollar < 0 {
+		if dollar < 0 || !hadCondition && hasWholeCondition(text[:i+dollar]) {
 			return []string{text}, true
 		}
 		i += dollar
@@ -81,14 +82,23 @@ func (p *parser) expand(text string, pos Pos) (lines []string, ok bool) {
 			i++
 			continue
 		}
-		if value, ok := p.predefined(name, pos); ok {
-			text = text[:i] + value + text[end:]
-			i += len(value)
-			continue
-		}
-		value, ok := p.definitions[name]
-		if !ok {
-			i = end // left as typed
+		value, defined := p.definitions[name] // a file may also define a predefined name
+		if !defined {
+			value, ok = p.predefined(name, pos)
+			if !ok {
+				i = end // left as typed
+				continue
+			}
+			head := text[:i] + value
+			if name == "_HASH" || name == "_BANG" {
+				// keepalived removes comments again after the replacement, although its manual says otherwise.
+				head, _ = uncomment(head)
+				if !strings.HasSuffix(head, value) {
+					p.warnOfComment(name, head, pos)
+					return []string{head}, true
+				}
+			}
+			text, i = head+text[end:], len(head)
 			continue
 		}
 		text = text[:i] + value + text[end:]
@@ -100,6 +110,19 @@ func (p *parser) expand(text string, pos Pos) (lines []string, ok bool) {
 		if strings.Contains(value, "\n") {
 			return strings.Split(text, "\n"), true
 		}
+	}
+}
+
+// hasWholeCondition reports whether the beginning of a line has @id and the blank after it.
+func hasWholeCondition(head string) bool {
+	head = strings.TrimLeft(head, blanks)
+	return strings.HasPrefix(head, "@") && strings.ContainsAny(head, blanks)
+}
+
+// warnOfComment warns if a predefined name has cut a statement short. Turning a whole line off is intended.
+func (p *parser) warnOfComment(name, kept string, pos Pos) {
+	if kept != "" {
+		p.warnf(pos, "${%s}: begins a comment outside double quotes, as in keepalived; put the value in double quotes", name)
 	}
 }
 
@@ -117,7 +140,7 @@ func (p *parser) predefined(name string, pos Pos) (string, bool) {
 		}
 		return dir, true
 	case "_INSTANCE":
-		return p.instance, true
+		return p.opt.ConfigID, true
 	}
 	if kind, param, _ := strings.Cut(name, " "); kind == "_ENV" {
 		value, ok := p.opt.Env(strings.TrimSpace(param))

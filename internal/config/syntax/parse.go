@@ -20,10 +20,8 @@ const (
 
 // Options are what a file's meaning depends on besides its text.
 type Options struct {
-	// ConfigID selects @id lines.
+	// ConfigID selects @id lines, and is the value of ${_INSTANCE}.
 	ConfigID string
-	// Instance is the value of ${_INSTANCE} until an `instance NAME` line.
-	Instance string
 	// AllIncludes: a missing include is an error, as with keepalived's --all-config.
 	AllIncludes bool
 	// FS is where files are read from. Default: OS().
@@ -58,7 +56,6 @@ type parser struct {
 	tree        *Tree
 	problems    []Problem
 	definitions map[string]string
-	instance    string
 	including   []string // files being read, the main one first
 	includes    int
 	lines       int
@@ -80,7 +77,6 @@ func newParser(opt Options) *parser {
 		opt:         opt,
 		tree:        &Tree{},
 		definitions: map[string]string{},
-		instance:    opt.Instance,
 		open:        []*Node{{}},
 		last:        []*Node{nil},
 	}
@@ -233,7 +229,15 @@ func (p *parser) line(text string, pos Pos, base, depth int) {
 		}
 		return
 	}
-	p.statements(strings.Trim(lines[0], blanks), pos, base)
+	expanded := strings.Trim(lines[0], blanks)
+	switch {
+	case expanded == text || !strings.HasPrefix(expanded, "@"):
+		p.statements(expanded, pos, base)
+	case depth >= maxExpandDepth:
+		p.errorf(pos, "conditions from definitions nested more than %d deep; does one contain itself?", maxExpandDepth)
+	default:
+		p.line(expanded, pos, base, depth+1)
+	}
 }
 
 // statements processes a line that is ready for the tree.
@@ -264,7 +268,14 @@ func (p *parser) statements(text string, pos Pos, base int) {
 		p.errorf(pos, "unexpanded template: {{ and {%% do not open a block")
 		return
 	}
-	for _, f := range fragments {
+	for i, f := range fragments {
+		if afterBrace := i > 0; afterBrace && f.kind == fragmentText { // keepalived begins a new line there
+			var use bool
+			f.text, use = p.conditional(f.text, pos)
+			if !use || f.text == "" {
+				continue
+			}
+		}
 		switch f.kind {
 		case fragmentOpen:
 			p.openBlock(pos)
@@ -298,9 +309,6 @@ func (p *parser) statement(text string, pos Pos) {
 	p.last[top] = node
 	if top == 0 {
 		p.tree.Nodes = p.open[0].Block
-		if node.Keyword() == "instance" && len(words) > 1 {
-			p.instance = words[1].Text
-		}
 	}
 }
 
