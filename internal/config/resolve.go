@@ -21,11 +21,13 @@ func (l *loader) resolve() {
 			in.Interface = l.cfg.Global.DefaultInterface
 		}
 		l.trackForGroup(in)
+		vmacName := l.vmacName(in)
+		in.dropDev(vmacName)
 		in.TrackScripts = l.resolveTracked(trackScript, in.tracked[trackScript])
 		in.TrackProcesses = l.resolveTracked(trackProcess, in.tracked[trackProcess])
 		in.TrackFiles = l.resolveTracked(trackFile, in.tracked[trackFile])
 		for _, line := range in.tracked[trackInterface] {
-			if line.Name == in.Interface {
+			if line.Name == in.Interface || line.Name == vmacName {
 				l.notef(line.Pos, "track_interface: %s is the instance's own interface; the line is ignored, as in keepalived: the instance is in fault when that interface is down, unless dont_track_primary is set", shorten(line.Name))
 				continue
 			}

@@ -1,6 +1,8 @@
 package config
 
 import (
+	"cmp"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -62,6 +64,32 @@ func (l *loader) useVMAC(pos Pos, words []string) *VMAC {
 		}
 	}
 	return v
+}
+
+// vmacName returns the name of the interface that an instance's use_vmac creates, or "".
+func (l *loader) vmacName(in *instanceBlock) string {
+	if in.VMAC == nil {
+		return ""
+	}
+	return cmp.Or(in.VMAC.Name, fmt.Sprintf("%s.%d", l.cfg.Global.VMACPrefix, in.VirtualRouterID))
+}
+
+// dropDev takes the instance's virtual MAC interface off the lines that can do without it.
+func (in *instanceBlock) dropDev(vmacName string) {
+	// An address without dev goes there anyway. With dev it would wait for an interface that is only created for the former.
+	for i, a := range in.Addresses {
+		if a.Dev == vmacName {
+			in.Addresses[i].Dev = ""
+		}
+	}
+	// The kernel refuses a gateway on that interface while the route to its subnet is on the parent.
+	for _, r := range in.Routes {
+		for i, h := range r.Hops {
+			if foundByGateway := h.Via.IsValid() && !h.Via.IsLinkLocalUnicast() && !h.Onlink; foundByGateway && h.Dev == vmacName {
+				r.Hops[i].Dev = ""
+			}
+		}
+	}
 }
 
 // resolveVMAC settles which addresses of an instance are on interfaces with a virtual MAC

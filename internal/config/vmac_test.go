@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -48,6 +49,36 @@ func TestUseVMACAppliesToTheRightAddresses(t *testing.T) {
 	} {
 		if c, diags := config.LoadBytes("x", []byte(text), machine()); c != nil || !strings.Contains(list(diags), want) {
 			t.Errorf("%q: got %s, want %s", text, list(diags), want)
+		}
+	}
+}
+
+// TestOwnVMACInterfaceMeansTheInstancesInterface: only the owner has that interface up, so no line may wait for it.
+func TestOwnVMACInterfaceMeansTheInstancesInterface(t *testing.T) {
+	for _, c := range []struct{ global, lines, name, wantDev string }{
+		{"", "use_vmac vrrp.51", "vrrp.51", ""},
+		{"", "use_vmac v1\nvrrp hybrid", "v1", ""},
+		{"", "use_vmac", "vrrp.51", ""},
+		{"vmac_prefix p", "use_vmac", "p.51", ""},
+		{"dynamic_interfaces", "use_vmac v1", "vrrp.51", "vrrp.51"},
+		{"dynamic_interfaces", "", "vrrp.51", "vrrp.51"},
+	} {
+		text := fmt.Sprintf("global_defs {\n%s\n}\nvrrp_instance V {\ninterface eth0\nvirtual_router_id 51\n%s\n"+
+			"virtual_ipaddress { 10.0.0.1/24 dev %[3]s }\ntrack_interface { %[3]s }\n"+
+			"virtual_routes {\n10.1.0.0/16 via 10.0.0.9 dev %[3]s\n10.2.0.0/16 dev %[3]s\n::/0 via fe80::1 dev %[3]s\n}\n}", c.global, c.lines, c.name)
+		cfg, diags := config.LoadBytes("x", []byte(text), machine())
+		if cfg == nil {
+			t.Errorf("LoadBytes(%q): %s", text, list(diags))
+			continue
+		}
+		in := cfg.Instances[0]
+		if tracked := len(in.TrackInterfaces) > 0; in.Addresses[0].Dev != c.wantDev || tracked != (c.wantDev != "") {
+			t.Errorf("LoadBytes(%q): dev %q, tracked %v; want %q for both", text, in.Addresses[0].Dev, in.TrackInterfaces, c.wantDev)
+		}
+		for i, want := range []string{c.wantDev, c.name, c.name} {
+			if r := in.Routes[i]; r.Hops[0].Dev != want {
+				t.Errorf("route %s with %q: dev %q, want %q", r.Text, c.lines, r.Hops[0].Dev, want)
+			}
 		}
 	}
 }

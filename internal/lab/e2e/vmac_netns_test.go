@@ -97,3 +97,29 @@ func TestOnlyTheOwnerUsesTheVirtualMAC(t *testing.T) {
 		}
 	}
 }
+
+// TestLinesMayNameTheInstancesOwnVMAC: the interface is down on a standby, which must not keep that node from owning.
+func TestLinesMayNameTheInstancesOwnVMAC(t *testing.T) {
+	c := newCluster(t, setup{nodes: 2})
+	for _, n := range c.Nodes {
+		n.Config = get[string](t)(n.WriteFile("raftvip.conf", fmt.Sprintf("global_defs {\n dynamic_interfaces\n}\n"+
+			"vrrp_instance V {\n interface eth0\n virtual_router_id 51\n use_vmac vrrp.51\n virtual_ipaddress {\n  %v/24 dev vrrp.51\n }\n"+
+			" virtual_routes {\n  198.51.100.0/24 dev vrrp.51\n  203.0.113.0/24 via 10.99.0.254 dev vrrp.51\n"+
+			"  192.0.2.0/24 via 10.98.0.1 dev vrrp.51 onlink\n }\n}\n", vip4)))
+	}
+	must(t, c.Found(bounded(t, 60*time.Second)))
+	for _, owner := range []*Node{c.Nodes[0], c.Nodes[1], c.Nodes[0]} {
+		run(t, owner, "transfer", owner.Name)
+		netlab.MustWait(t, 10*time.Second, "the address and the routes on "+owner.Name+" alone", func() error {
+			for _, n := range c.Nodes {
+				has := exec1(t, n.Host, "sh", "-c", "ip -4 -o address show dev vrrp.51; ip route")
+				for _, item := range []string{"inet " + vip4.String(), "198.51.100.0/24 dev vrrp.51", "203.0.113.0/24 via", "192.0.2.0/24 via"} {
+					if strings.Contains(has, item) != (n == owner) {
+						return fmt.Errorf("%s has: %s", n.Name, has)
+					}
+				}
+			}
+			return nil
+		})
+	}
+}
