@@ -236,34 +236,40 @@ func (l *loader) withoutLength(pos Pos, keyword, s string) string {
 // maxPassword is what fits into an advertisement of version 2.
 const maxPassword = 8
 
+// withoutAuthentication ends the warnings about an incomplete block. Completing it on one router would make two masters.
+const withoutAuthentication = "there is no authentication, as in keepalived; remove the block, or correct it on all routers at once, because routers that differ in it both become master"
+
 // readAuthentication reads auth_type and auth_pass. The password is never shown.
 func (v *vrrpBlock) readAuthentication(l *loader, n *syntax.Node) {
 	l.noMore(n, 0)
-	kind := ""
-	var pass string
+	var kind, pass string
 	var ah Pos
+	reported := false
 	l.statements(ctxAuthentication, n.Block, keywords{
+		// The words of this line are not shown either: in a block on one line, they include the password.
 		{name: "auth_type", read: func(l *loader, n *syntax.Node) {
-			const allowed = "PASS"
-			s, ok := l.value(n, allowed)
+			args := texts(n.Args())
 			switch {
-			case !ok:
-				kind = "bad"
-			case s == "AH":
+			case len(args) == 0:
+				l.errorf(n.Pos, "auth_type: missing value; must be PASS")
+				reported = true
+			case args[0] == "AH":
 				l.warnf(n.Pos, "auth_type AH: not supported; advertisements are sent without authentication, and peers with AH drop them: write auth_type PASS on all routers")
-				kind, ah = s, n.Pos
-			case s != allowed:
-				l.errorf(n.Pos, "auth_type %s: must be %s", shorten(s), allowed)
-				kind = "bad"
+				kind, ah = args[0], n.Pos
+			case args[0] == "PASS":
+				kind = args[0]
+				if len(args) > 1 {
+					l.warnf(n.Pos, "auth_type: the words after PASS are ignored, as in keepalived")
+				}
 			default:
-				kind = s
+				l.warnf(n.Pos, "auth_type: unknown type, so the line is ignored; the type is PASS, with nothing after it on the line")
 			}
 		}},
 		{name: "auth_pass", read: func(l *loader, n *syntax.Node) {
 			args := n.Args()
 			if len(args) == 0 || args[0].Text == "" {
 				l.errorf(n.Pos, "auth_pass: missing value; must be a password of 1 to 8 bytes")
-				kind = "bad"
+				reported = true
 				return
 			}
 			s := args[0].Text
@@ -280,13 +286,13 @@ func (v *vrrpBlock) readAuthentication(l *loader, n *syntax.Node) {
 	switch {
 	case kind == "AH" && pass != "":
 		v.AHPos = ah
-	case kind == "bad", kind == "AH":
-	case kind == "" && pass == "":
+	case reported, kind == "AH":
+	case len(n.Block) == 0:
 		l.warnf(n.Pos, "authentication: neither auth_type nor auth_pass; there is no authentication")
 	case kind == "":
-		l.errorf(n.Pos, "authentication: missing auth_type; must be auth_type PASS")
+		l.warnf(n.Pos, "authentication: no auth_type PASS; %s", withoutAuthentication)
 	case pass == "":
-		l.errorf(n.Pos, "authentication: missing auth_pass; must be a password of 1 to 8 bytes")
+		l.warnf(n.Pos, "authentication: no auth_pass on a line of its own; %s", withoutAuthentication)
 	default:
 		v.Password = pass
 	}
