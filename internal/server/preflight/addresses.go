@@ -98,7 +98,8 @@ func Addresses(ctx context.Context, addrs []state.Address, force bool) (warnings
 }
 
 // OffSubnet returns a warning if an address is in no subnet of its interface, or "". That can be
-// intended, because a router may have a route to the address.
+// intended, because a router may have a route to the address. On an interface without a subnet of
+// its family, such as a public card without an address, the address's own prefix makes the subnet.
 func OffSubnet(a state.Address, name string, links []vip.Link) string {
 	for _, l := range links {
 		if l.Name != name || l.Reaches(a.Prefix.Addr()) {
@@ -109,6 +110,9 @@ func OffSubnet(a state.Address, name string, links []vip.Link) string {
 			if k.Protocol != vip.AddrProtocol && k.Subnet.Addr().Is4() == a.Prefix.Addr().Is4() && !k.Subnet.IsSingleIP() && !k.Subnet.Addr().IsLinkLocalUnicast() {
 				subnets = append(subnets, k.Subnet.String())
 			}
+		}
+		if len(subnets) == 0 && !a.Prefix.IsSingleIP() {
+			return ""
 		}
 		has := "the interface has no subnet of this family"
 		if len(subnets) > 0 {
