@@ -29,30 +29,36 @@ import (
 
 func checkConfigCommand(g *globals) *cobra.Command {
 	var nodes []string
-	var run bool
+	var run, strict bool
 	c := &cobra.Command{
 		Use:   "check-config [FILE]...",
 		Short: "Check a configuration file",
 		Long: `Check a configuration file and print every problem with its file and line. Also print
 the ownership groups; the instances of one group always have the same owner. The exit
-code is 0 if the file is usable, even with warnings, and 1 if it is not.
+code is 0 if the file is usable, even with warnings, and 1 if it is not. With --strict,
+it is also 1 if there is a warning.
 
 Several files are taken as the files of several nodes. They are compared with each
 other, and nothing is looked up on this machine.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(nodes) > 0 || len(args) > 1 {
-				return checkNodes(cmd.OutOrStdout(), g, args, nodes)
+				return checkNodes(cmd.OutOrStdout(), g, args, nodes, strict)
 			}
 			path := g.settings().ConfigPath
 			if len(args) == 1 {
 				path = args[0]
 			}
-			return checkConfig(cmd.Context(), cmd.OutOrStdout(), g, path, run)
+			r, err := checkConfig(cmd.Context(), cmd.OutOrStdout(), g, path, run)
+			if err == nil && strict && r.warns() {
+				return quietError{exitError}
+			}
+			return err
 		},
 	}
 	g.jsonFlag(c)
 	c.Flags().BoolVar(&g.notes, "notes", false, "also show the notes on lines that need no action, such as settings that only VRRP uses")
 	c.Flags().BoolVar(&run, "run", false, "also run every check once, and show the results")
+	c.Flags().BoolVar(&strict, "strict", false, "exit with code 1 if there is any warning")
 	c.Flags().StringSliceVar(&nodes, "nodes", nil, "read one file as each of these `NODES` would, by its @ID lines, and compare the results")
 	return c
 }
@@ -71,11 +77,15 @@ type checkResult struct {
 	Checks []checkRun `json:"checks,omitempty"`
 
 	said []string // errors and warnings in the order of the file
+	// unknown is true if the file is usable, but has a keyword that neither raftvip nor keepalived knows.
+	unknown bool
 }
+
+func (r checkResult) warns() bool { return len(r.Warnings) > 0 }
 
 // checkNodes checks the files of several nodes, or one file as several nodes read it, and
 // what they say together.
-func checkNodes(w io.Writer, g *globals, paths, ids []string) error {
+func checkNodes(w io.Writer, g *globals, paths, ids []string, strict bool) error {
 	type result struct {
 		Files    []checkResult `json:"files"`
 		Together []string      `json:"together"`
@@ -113,7 +123,8 @@ func checkNodes(w io.Writer, g *globals, paths, ids []string) error {
 		}
 		printLines(w, "warning: ", r.Together)
 	})
-	if err == nil && !usable {
+	warns := len(r.Together) > 0 || slices.ContainsFunc(r.Files, checkResult.warns)
+	if err == nil && (!usable || strict && warns) {
 		return quietError{exitError}
 	}
 	return err
@@ -135,6 +146,7 @@ func resultOf(path string, c *config.Config, diags []config.Diagnostic) checkRes
 	}
 	if r.OK {
 		r.Ownership, r.Groups = string(c.Raft.Ownership), placement.GroupsOf(c)
+		r.unknown = len(c.Unknown) > 0
 	}
 	return r
 }
@@ -157,7 +169,7 @@ func (r checkResult) print(w io.Writer, notes bool) {
 }
 
 // checkConfig checks a file, and with run runs each of its checks once.
-func checkConfig(ctx context.Context, w io.Writer, g *globals, path string, run bool) error {
+func checkConfig(ctx context.Context, w io.Writer, g *globals, path string, run bool) (checkResult, error) {
 	if path == "" {
 		path = configfile.DefaultPath()
 	}
@@ -170,28 +182,28 @@ func checkConfig(ctx context.Context, w io.Writer, g *globals, path string, run 
 	}
 	if c != nil && !config.HasErrors(diags) {
 		diags = append(judgeLVS(c, diags), checkMachine(c)...)
+		if len(c.Raft.Peers) == 1 {
+			diags = append(diags, config.Diagnostic{Pos: c.Written["raft/peers"], Severity: config.SeverityWarning, Message: commands.SurvivalWarning(1)})
+		}
 	}
 	r := resultOf(path, c, diags)
 	if run && r.OK {
 		if err := adoptServiceEnvironment(ctx); err != nil {
-			return err
+			return r, err
 		}
 		r.Checks = runChecks(ctx, c)
 	}
 	err := g.show(w, r, func() {
 		r.print(w, g.notes)
 		printRuns(w, r.Checks)
-		if r.OK && len(c.Raft.Peers) == 1 {
-			fmt.Fprintln(w, "warning:", commands.SurvivalWarning(1))
-		}
 	})
 	if err == nil && !r.OK {
 		if os.Geteuid() != 0 && slices.ContainsFunc(r.Errors, saysDenied) {
-			return fmt.Errorf("check %s: %w", path, fs.ErrPermission)
+			return r, fmt.Errorf("check %s: %w", path, fs.ErrPermission)
 		}
-		return quietError{exitError}
+		return r, quietError{exitError}
 	}
-	return err
+	return r, err
 }
 
 // judgeLVS replaces the warnings about virtual_server blocks. They need none if keepalived runs

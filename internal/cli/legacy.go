@@ -135,10 +135,13 @@ func (k *keepalivedFlags) run(cmd *cobra.Command, g *globals) error {
 	return runDaemon(g, runOptions{level: level, format: "text", pidFile: k.pidFile})
 }
 
-// exitUnusable is what "keepalived -t" ends with for a file that it cannot use.
-const exitUnusable = 4
+// Exit codes of "keepalived -t".
+const (
+	exitUnusable       = 4
+	exitUnknownKeyword = 5
+)
 
-// test is -t. Its exit code is 0 also with warnings.
+// test is -t. An unknown keyword is the only warning that fails it, so that a file which keepalived's -t passes also passes here.
 func (k *keepalivedFlags) test(cmd *cobra.Command, g *globals) error {
 	out := cmd.OutOrStdout()
 	if k.configTest != "-" {
@@ -156,9 +159,12 @@ func (k *keepalivedFlags) test(cmd *cobra.Command, g *globals) error {
 		defer f.Close()
 		out = f
 	}
-	err := checkConfig(cmd.Context(), out, g, g.settings().ConfigPath, false)
+	r, err := checkConfig(cmd.Context(), out, g, g.settings().ConfigPath, false)
 	if quiet, ok := errors.AsType[quietError](err); ok && quiet.code == exitError {
 		return quietError{exitUnusable}
+	}
+	if err == nil && r.unknown {
+		return quietError{exitUnknownKeyword}
 	}
 	return err
 }

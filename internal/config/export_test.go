@@ -15,8 +15,7 @@ func Supported() map[string][]string { return byBlock(supported) }
 // SupportedVRRP lists those that have one only where an instance speaks VRRP.
 func SupportedVRRP() map[string][]string { return byBlock(supportedVRRP) }
 
-// Keywords lists all of keepalived's that are known, by block. Of a family such as lvs_* nothing is
-// listed.
+// Keywords lists all of keepalived's that are known, by block.
 func Keywords() map[string][]string {
 	out := map[string][]string{}
 	for _, all := range []map[string][]string{Supported(), SupportedVRRP()} {
@@ -26,9 +25,7 @@ func Keywords() map[string][]string {
 	}
 	for ctx, keywords := range noEffectTable {
 		for k := range keywords {
-			if !strings.Contains(k, "*") {
-				out[string(ctx)] = append(out[string(ctx)], k)
-			}
+			out[string(ctx)] = append(out[string(ctx)], k)
 		}
 	}
 	for _, block := range contexts {

@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // A context is a kind of block.
@@ -58,20 +57,8 @@ func noEffectMessage(keyword, reason string) string {
 // noEffect looks a keyword up among those that keepalived knows and raftvip
 // does not act on. The reason may be empty.
 func noEffect(ctx context, keyword string) (reason string, ok bool) {
-	table := noEffectTable[ctx]
-	if reason, ok := table[keyword]; ok {
-		return reason, true
-	}
-	longest := ""
-	for pattern := range table {
-		head, prefix := strings.CutSuffix(pattern, "*")
-		tail, suffix := strings.CutPrefix(pattern, "*")
-		matches := prefix && strings.HasPrefix(keyword, head) || suffix && strings.HasSuffix(keyword, tail)
-		if matches && (len(pattern) > len(longest) || len(pattern) == len(longest) && pattern < longest) {
-			longest = pattern
-		}
-	}
-	return table[longest], longest != ""
+	reason, ok = noEffectTable[ctx][keyword]
+	return reason, ok
 }
 
 // Reasons that several keywords share.
@@ -104,12 +91,12 @@ var noEffectWithVRRP = table(
 	entry(lateMaster, "timer_expired_backup", "thread_timer_expired"),
 )
 
-// noEffectTable has every keyword of keepalived 2.4 that is not supported. A
-// name may begin or end with * for a family of keywords.
+// noEffectTable has every keyword of keepalived up to 2.4 that is not supported, whatever its build options.
+// Each is spelt out, because -t fails for any other word.
 var noEffectTable = map[context]map[string]string{
 	ctxRoot: table(
 		entry("the block is skipped as a whole: "+noLVS,
-			"virtual_server", "virtual_server_group", "real_server", "sorry_server", "SSL"),
+			"virtual_server", "virtual_server_group", "real_server", "real_server_group", "sorry_server", "SSL"),
 		entry(noBFD, "bfd_instance"),
 		entry("run the daemon in the namespace instead", "net_namespace"),
 		entry(noLVS, "net_namespace_ipvs", "namespace_with_ipsets"),
@@ -121,7 +108,8 @@ var noEffectTable = map[context]map[string]string{
 	ctxGlobal: table(
 		entry(alwaysSo, "use_symlink_paths"),
 		entry(alwaysSo, "set_supplementary_groups"),
-		entry(noFirewall, "vrrp_strict", "vrrp_iptables", "vrrp_ipsets", "nftables*"),
+		entry(noFirewall, "vrrp_strict", "vrrp_iptables", "vrrp_ipsets", "nftables", "nftables_priority", "nftables_counters",
+			"nftables_ifindex", "nftables_ipvs", "nftables_ipvs_priority", "nftables_ipvs_start_fwmark"),
 		entry(onlyVRRP, "vrrp_skip_check_adv_addr", "vrrp_check_unicast_src", "vrrp_mcast_group4", "vrrp_mcast_group6",
 			"vrrp_lower_prio_no_advert", "vrrp_higher_prio_send_advert", "vrrp_down_timer_adverts",
 			"vrrp_owner_ignore_adverts", "log_unknown_vrids", "disable_local_igmp", "v3_checksum_as_v2",
@@ -136,12 +124,22 @@ var noEffectTable = map[context]map[string]string{
 			"json_dump_file_location"),
 		entry(noTuning, "max_auto_priority", "min_auto_priority_delay", "vrrp_priority", "vrrp_no_swap",
 			"vrrp_rt_priority", "vrrp_cpu_affinity", "vrrp_rlimit_rttime", "vrrp_rlimit_rtime", "process_name", "process_names",
-			"*_process_name", "umask", "random_seed", "*_rcv_bufs", "*_rcv_bufs_force", "vrrp_netlink_*",
+			"vrrp_process_name", "checker_process_name", "lvs_process_name", "bfd_process_name", "umask", "random_seed",
+			"vrrp_netlink_cmd_rcv_bufs", "vrrp_netlink_cmd_rcv_bufs_force", "vrrp_netlink_monitor_rcv_bufs",
+			"vrrp_netlink_monitor_rcv_bufs_force", "lvs_netlink_cmd_rcv_bufs", "lvs_netlink_cmd_rcv_bufs_force",
+			"lvs_netlink_monitor_rcv_bufs", "lvs_netlink_monitor_rcv_bufs_force", "process_monitor_rcv_bufs",
+			"process_monitor_rcv_bufs_force", "plugin_dir",
 			"iproute_usr_dir", "iproute_etc_dir"),
-		entry(noSNMP, "enable_snmp_*", "enable_traps", "snmp_*"),
-		entry(noDBus, "enable_dbus", "dbus_*"),
-		entry(noLVS, "lvs_*", "checker_*", "rs_init_notifies", "smtp_alert_checker", "no_checker_emails"),
-		entry("there is no BFD", "bfd_*"),
+		entry(noSNMP, "enable_snmp_vrrp", "enable_snmp_checker", "enable_snmp_keepalived", "enable_snmp_rfc",
+			"enable_snmp_rfcv2", "enable_snmp_rfcv3", "enable_traps", "snmp_socket", "snmp_vs_stats_update_interval",
+			"snmp_rs_stats_update_interval"),
+		entry(noDBus, "enable_dbus", "dbus_service_name", "dbus_no_interface_name"),
+		entry(noLVS, "lvs_id", "lvs_flush", "lvs_flush_on_stop", "lvs_flush_onstop", "lvs_notify_fifo",
+			"lvs_notify_fifo_script", "lvs_sync_daemon", "lvs_timeouts", "checker_cpu_affinity", "checker_log_all_failures",
+			"checker_no_swap", "checker_priority", "checker_rlimit_rtime", "checker_rlimit_rttime", "checker_rt_priority",
+			"rs_init_notifies", "smtp_alert_checker", "no_checker_emails"),
+		entry("there is no BFD", "bfd_cpu_affinity", "bfd_no_swap", "bfd_priority", "bfd_rlimit_rtime", "bfd_rlimit_rttime",
+			"bfd_rt_priority"),
 	),
 	ctxInstance: table(
 		entry(onlyVRRP, "authentication", "auth_hmac", "unicast_src_ip", "mcast_src_ip", "unicast_peer", "unicast_ttl",

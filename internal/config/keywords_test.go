@@ -44,8 +44,8 @@ func TestBFDGivesOneWarning(t *testing.T) {
 	}
 }
 
-// Two families match these keywords; the reason must not depend on chance.
-func TestWildcardKeywordsGiveAStableReason(t *testing.T) {
+// These keywords fit two reasons, or two suggestions; the text must not depend on chance.
+func TestAmbiguousKeywordsGiveAStableText(t *testing.T) {
 	text := "global_defs {\nchecker_process_name x\nlvs_netlink_cmd_rcv_bufs 1\nsmtp_alerts\nsmpt_alert\n}"
 	_, diags := config.LoadBytes("x", []byte(text), machine())
 	first := list(diags)
@@ -61,7 +61,7 @@ func TestWildcardKeywordsGiveAStableReason(t *testing.T) {
 
 const rootKeywords = `net_namespace net_namespace_ipvs namespace_with_ipsets instance use_pid_dir child_wait_time
 	linkbeat_use_polling linkbeat_interfaces garp_group
-	bfd_instance virtual_server virtual_server_group real_server sorry_server SSL`
+	bfd_instance virtual_server virtual_server_group real_server real_server_group sorry_server SSL`
 
 const globalKeywords = `use_symlink_paths set_supplementary_groups vrrp_strict vrrp_skip_check_adv_addr vrrp_check_unicast_src
 	vrrp_mcast_group4 vrrp_mcast_group6 vrrp_garp_lower_prio_delay vrrp_garp_lower_prio_repeat
@@ -75,7 +75,15 @@ const globalKeywords = `use_symlink_paths set_supplementary_groups vrrp_strict v
 	vrrp_netlink_cmd_rcv_bufs vrrp_rx_bufs_policy vrrp_rx_bufs_multiplier iproute_usr_dir iproute_etc_dir
 	enable_snmp_vrrp enable_traps snmp_socket enable_dbus dbus_service_name
 	lvs_sync_daemon checker_priority bfd_priority rs_init_notifies smtp_alert_checker snmp_vs_stats_update_interval
-	nftables_ipvs no_checker_emails`
+	nftables_ipvs no_checker_emails
+	nftables_ipvs_priority nftables_ipvs_start_fwmark checker_process_name lvs_process_name bfd_process_name
+	vrrp_netlink_monitor_rcv_bufs_force lvs_netlink_cmd_rcv_bufs_force lvs_netlink_monitor_rcv_bufs
+	lvs_netlink_monitor_rcv_bufs_force process_monitor_rcv_bufs process_monitor_rcv_bufs_force plugin_dir
+	enable_snmp_checker enable_snmp_keepalived enable_snmp_rfc enable_snmp_rfcv2 enable_snmp_rfcv3
+	snmp_rs_stats_update_interval dbus_no_interface_name lvs_id lvs_flush lvs_flush_on_stop lvs_flush_onstop
+	lvs_notify_fifo lvs_notify_fifo_script lvs_timeouts checker_cpu_affinity checker_log_all_failures checker_no_swap
+	checker_rlimit_rtime checker_rlimit_rttime checker_rt_priority bfd_cpu_affinity bfd_no_swap bfd_rlimit_rtime
+	bfd_rlimit_rttime bfd_rt_priority`
 
 const syncKeywords = `notify_deleted track_bfd global_tracking`
 

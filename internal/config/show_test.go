@@ -85,7 +85,7 @@ func plain(v reflect.Value) string {
 		var parts []string
 		for i := range v.NumField() {
 			f := v.Type().Field(i)
-			if f.IsExported() && f.Type != reflect.TypeFor[config.Pos]() && !slices.Contains([]string{"Files", "Warnings", "Written", "VirtualServers", "Ignored", "Modifiable", "IdleHooks"}, f.Name) {
+			if f.IsExported() && f.Type != reflect.TypeFor[config.Pos]() && !slices.Contains([]string{"Files", "Warnings", "Unknown", "Written", "VirtualServers", "Ignored", "Modifiable", "IdleHooks"}, f.Name) {
 				parts = append(parts, f.Name+"="+plain(v.Field(i)))
 			}
 		}

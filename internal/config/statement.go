@@ -103,6 +103,7 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known keywords) {
 		report(n.Pos, "%s", noEffectMessage(keyword, reason))
 		return
 	}
+	l.cfg.Unknown = append(l.cfg.Unknown, n.Pos)
 	what, skipped := "keyword", ""
 	if n.HasBlock {
 		what, skipped = "block", "; skipped as a whole"
@@ -152,9 +153,7 @@ func suggestion(ctx context, keyword string, known keywords) (text, meant string
 		candidates = append(candidates, k.name)
 	}
 	for k := range noEffectTable[ctx] {
-		if !strings.Contains(k, "*") {
-			candidates = append(candidates, k)
-		}
+		candidates = append(candidates, k)
 	}
 	if best := nearest(keyword, candidates); best != "" {
 		return fmt.Sprintf("; did you mean %s?", best), best

@@ -67,6 +67,8 @@ type Config struct {
 	Mail              Mail
 	// Warnings are the diagnostics that did not prevent loading.
 	Warnings []Diagnostic
+	// Unknown are the statements whose keyword neither raftvip nor keepalived has in that block. Each has a warning.
+	Unknown []Pos
 	// Absent is what the machine lacked when the file was loaded, if that was no error.
 	Absent []Absence
 	// IdleHooks are the warnings about hooks that cannot run on this machine.
