@@ -3,6 +3,7 @@ package announce
 import (
 	"cmp"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/raftvip/raftvip/internal/announce/message"
@@ -27,7 +28,11 @@ func (d *diagnostics) record(log *slog.Logger, before api.Announcer, r schedule.
 		d.ownerWarning = r.Warning
 	case schedule.ForPreflight:
 		logPreflight(log, before, r.Error)
-		if d.preflightWarning = r.Warning; !before.Wanted {
+		d.preflightWarning = r.Warning
+		if r.Loss != "" {
+			d.preflightWarning = strings.TrimSuffix(r.Loss+"; "+LossAdvice+"; "+r.Warning, "; ")
+		}
+		if !before.Wanted {
 			d.ownerWarning = ""
 		}
 	default:

@@ -15,12 +15,17 @@ import (
 // A Trial is what the providers have told a machine that passes their preflight checks.
 type Trial struct {
 	Warnings []string `json:"warnings,omitempty"`
+	// Losses say what moves would destroy at the provider.
+	Losses []string `json:"losses,omitempty"`
 	// Self has the providers' names for the machine, and Held the addresses that another machine has.
 	Self []string  `json:"self,omitempty"`
 	Held []Holding `json:"held,omitempty"`
 	// Plans has the requests that were tested.
 	Plans []api.AnnouncerPlan `json:"-"`
 }
+
+// LossAdvice says what to do about one of Trial.Losses.
+const LossAdvice = "use an address that no load balancer refers to, or put the nodes' own addresses behind the load balancer (docs/cloud/azure.md)"
 
 // A Holding names the machine that has an address.
 type Holding struct {
@@ -53,6 +58,9 @@ func (a *Announcers) try(ctx context.Context, t *task, found *Trial) *message.Er
 	answer := d.Ask(ctx, preflight)
 	if answer.Error != nil {
 		return answer.Error
+	}
+	if answer.Loss != "" {
+		found.Losses = append(found.Losses, answer.Loss)
 	}
 	if answer.Warning != "" && !slices.Contains(found.Warnings, answer.Warning) {
 		found.Warnings = append(found.Warnings, answer.Warning)

@@ -482,9 +482,11 @@ func join(cmd *cobra.Command, g *globals, n *nodeFlags, host string, from tokenF
 		}
 		id.Chosen = preferMembersLAN(id, c, tested.Nodes, test, func(own string) error { return send(own, true) })
 		if !id.Witness {
-			if _, err := tryCloud(cmd.Context(), preflight.CloudTrial{Cloud: tested.Cloud, File: c, Instances: tested.Instances}, n.name, cmd.ErrOrStderr()); err != nil {
+			found, err := tryCloud(cmd.Context(), preflight.CloudTrial{Cloud: tested.Cloud, File: c, Instances: tested.Instances}, n.name, cmd.ErrOrStderr())
+			if err != nil {
 				return err
 			}
+			printLines(cmd.ErrOrStderr(), "warning: ", found.Losses) // the cluster has the address already, and needs its standby
 		}
 		return send(id.Chosen, false)
 	})

@@ -19,15 +19,15 @@ import (
 	"github.com/raftvip/raftvip/internal/server/preflight"
 )
 
-// tryCloud runs the provider's preflight for init and join. Without --cloud it asks nobody.
-func tryCloud(ctx context.Context, t preflight.CloudTrial, node string, talk io.Writer) (held []announce.Holding, _ error) {
-	if t.Cloud == "" {
-		return nil, nil
+// tryCloud runs the provider's preflight for init and join.
+func tryCloud(ctx context.Context, t preflight.CloudTrial, node string, talk io.Writer) (announce.Trial, error) {
+	if !t.Asks() {
+		return announce.Trial{}, nil
 	}
 	fmt.Fprintf(talk, "asking the provider whether %s may move the addresses ...\n", node)
 	found, err := t.Run(ctx, node)
 	printLines(talk, "warning: ", found.Warnings) // before the daemon starts, because a move may end the operator's session
-	return found.Held, err
+	return found, err
 }
 
 // refuseIgnoredARP keeps init from creating a cluster whose addresses no client could reach.
@@ -47,8 +47,8 @@ func (f *followFlags) tryNetwork(cmd *cobra.Command, file *config.Config, node s
 	if err == nil {
 		trial := preflight.CloudTrial{Cloud: f.settings.Cloud, File: file, Instances: instances}
 		err = waiting(talk, func() error {
-			held, err := tryCloud(cmd.Context(), trial, node, talk)
-			return cmp.Or(err, preflight.RefuseHeld(held, nil))
+			found, err := tryCloud(cmd.Context(), trial, node, talk)
+			return cmp.Or(err, preflight.RefuseLosses(found.Losses), preflight.RefuseHeld(found.Held, nil))
 		})
 	}
 	if err != nil && !force {

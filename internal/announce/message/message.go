@@ -91,7 +91,10 @@ type Answer struct {
 	// Warning describes a problem that needs attention although the request succeeded, such as one
 	// of two routers being unreachable.
 	Warning string `json:"warning,omitempty"`
-	Error   *Error `json:"error,omitempty"`
+	// Loss, with a cloud's Preflight, says what a move would destroy at the provider. It is no error,
+	// because a failover matters more. The commands that admit an address refuse it.
+	Loss  string `json:"loss,omitempty"`
+	Error *Error `json:"error,omitempty"`
 }
 
 // A Class tells the daemon how to handle an error.

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -100,12 +101,13 @@ func (cl *Cloud) awaitMoves(ctx context.Context, over func(api.Announcer) bool, 
 
 // tryCloud runs a CloudTrial in the daemon.
 func (cl *Cloud) tryCloud(ctx context.Context, cloud string, instances []state.Instance) (announce.Trial, error) {
-	if cloud == "" {
+	trial := preflight.CloudTrial{Cloud: cloud, File: cl.View.File(), Instances: instances}
+	if !trial.Asks() {
 		return announce.Trial{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, trialWithin*2/3) // the answer must still reach the caller
 	defer cancel()
-	return preflight.CloudTrial{Cloud: cloud, File: cl.View.File(), Instances: instances}.RunWith(ctx, cl.Platform, cl.Announcers.Config, cl.Links.Current())
+	return trial.RunWith(ctx, cl.Platform, cl.Announcers.Config, cl.Links.Current())
 }
 
 // admitToCloud tests a new address of a running cluster.
@@ -120,5 +122,5 @@ func (cl *Cloud) admitToCloud(ctx context.Context, cloud string, in state.Instan
 			members = append(members, a.Names...)
 		}
 	}
-	return found.Warnings, preflight.RefuseHeld(found.Held, members)
+	return slices.Concat(found.Losses, found.Warnings), cmp.Or(preflight.RefuseLosses(found.Losses), preflight.RefuseHeld(found.Held, members))
 }

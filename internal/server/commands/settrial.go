@@ -79,6 +79,9 @@ func (se *Settings) TryHere(ctx context.Context, c state.SetCommand) (t trial, _
 		t.Page = err.Error()
 	}
 	t.PageWarnings = next.PageWarnings(se.Node.Self().Name, se.Node.Advertise())
+	if asked.Cloud == "" {
+		return t, nil
+	}
 	t.Provider, err = se.Cloud.tryCloud(ctx, asked.Cloud, se.Node.LastKnownState().Instances)
 	if err != nil {
 		t.Cloud, t.CloudFix = err.Error(), api.HintOf(err)
@@ -114,7 +117,7 @@ func (t trial) warnings() (out []string) {
 	add("%s does not own while the URL of --require fails there (%s)", t.Require)
 	add("%s cannot serve the status page: %s", t.Page)
 	add("%s: %s", t.Cloud)
-	for _, text := range t.Provider.Warnings {
+	for _, text := range slices.Concat(t.Provider.Losses, t.Provider.Warnings) {
 		add("%s: %s", text)
 	}
 	for _, text := range slices.Concat(t.PageWarnings, t.Conflicts) {
@@ -135,6 +138,9 @@ func refuseUntenable(c state.SetCommand, trials []trial) error {
 	for _, t := range trials {
 		if t.Cloud != "" {
 			return state.Refuse(state.CodeBadRequest, "on "+t.node.Name+", "+display.Clean(t.CloudFix), "%s: %s", t.node.Name, display.Clean(t.Cloud))
+		}
+		if err := preflight.RefuseLosses(t.Provider.Losses); err != nil {
+			return err
 		}
 		if t.Page != "" {
 			return state.Refuse(state.CodeAddressInUse, hint, "%s cannot serve the status page: %s", t.node.Name, display.Clean(t.Page))

@@ -32,6 +32,12 @@ type CloudTrial struct {
 	platform machine.Platform
 }
 
+// Asks reports whether the trial has a question for a provider. Without --cloud, it only asks
+// what a move would destroy, and only Azure's driver can tell.
+func (t CloudTrial) Asks() bool {
+	return t.Cloud != "" || slices.ContainsFunc(t.File.Clouds, func(c *config.Cloud) bool { return c.Settings.Driver == "azure" })
+}
+
 // Run is for commands that run without a daemon. Its error has a hint.
 func (t CloudTrial) Run(ctx context.Context, node string) (announce.Trial, error) {
 	links, err := machineLinks()
@@ -54,6 +60,9 @@ func (t CloudTrial) RunWith(ctx context.Context, platform machine.Platform, driv
 }
 
 func (t CloudTrial) run(ctx context.Context, drivers announce.Config, links []vip.Link) (found announce.Trial, _ error) {
+	if t.Cloud == "" {
+		return t.losses(ctx, drivers, links), nil
+	}
 	provider, _, _ := strings.Cut(t.Cloud, " ")
 	file, page := t.File.Under(state.Settings{Cloud: t.Cloud}), "docs/cloud/"+strings.TrimSuffix(provider, "_robot")+".md"
 	if _, err := script.LookupBundled(announce.CloudProgram); err != nil && drivers.OpenCloud == nil {
@@ -83,6 +92,21 @@ func (t CloudTrial) run(ctx context.Context, drivers announce.Config, links []vi
 		hint = "correct that" + otherWays(provider)
 	}
 	return found, api.WithHint(fmt.Errorf("cannot move the addresses through %s: %w", provider, failure), hint+"; see "+page)
+}
+
+// losses is the trial of the announcers that only the file names. Their other faults refuse nothing: the daemon reports them.
+func (t CloudTrial) losses(ctx context.Context, drivers announce.Config, links []vip.Link) (out announce.Trial) {
+	const unknown = "cannot check whether a move would drop an address from a load balancer: "
+	instances, err := announcedOn(links, t.File, t.Instances)
+	if err != nil {
+		return announce.Trial{Warnings: []string{unknown + err.Error()}}
+	}
+	found, failure := announce.TryClouds(ctx, drivers, t.File, instances)
+	if failure != nil {
+		out.Warnings = []string{unknown + failure.Error()}
+	}
+	out.Losses = found.Losses
+	return out
 }
 
 func credentialsOf(provider string) string {
@@ -122,6 +146,14 @@ func announcedOn(links []vip.Link, file *config.Config, instances []state.Instan
 		out = append(out, in)
 	}
 	return out, nil
+}
+
+// RefuseLosses refuses addresses whose move would destroy something at the provider.
+func RefuseLosses(losses []string) error {
+	if len(losses) == 0 {
+		return nil
+	}
+	return state.Refuse(state.CodeBadRequest, announce.LossAdvice+"; to accept that loss, repeat with --force", "%s", display.Clean(strings.Join(losses, "; ")))
 }
 
 // RefuseHeld refuses to take an address from a machine that has none of the members' names.

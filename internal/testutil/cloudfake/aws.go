@@ -33,7 +33,7 @@ type Machine struct {
 	Address netip.Addr
 	// Public is a public address that the cloud gave the machine at its start, or "".
 	Public string
-	// Zone is the availability zone on Azure, or "".
+	// Zone is the availability zone on Azure or Google Cloud, or "".
 	Zone string
 }
 

@@ -254,6 +254,19 @@ func (c *Azure) Give(machine string, a netip.Addr) {
 		"privateIPAddress": a, "subnet": object{"id": azureGroup + "Microsoft.Network/virtualNetworks/v/subnets/default"}}})
 }
 
+// Link makes the IP configuration of an address refer to a resource, in a list such as loadBalancerBackendAddressPools.
+// The reference is part of that configuration, and so ends with it.
+func (c *Azure) Link(a netip.Addr, list, resource string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, m := range c.machines {
+		if i := slices.Index(addressesOf(m.nic), a.String()); i >= 0 {
+			properties(m.configurations()[i])[list] = []object{{"id": azureGroup + "Microsoft.Network/" + resource}}
+			m.version++
+		}
+	}
+}
+
 // Holders says which machine has each address, or the route to it.
 func (c *Azure) Holders() map[string]string {
 	c.mu.Lock()

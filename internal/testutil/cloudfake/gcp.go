@@ -1,6 +1,7 @@
 package cloudfake
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"net/netip"
@@ -32,8 +33,12 @@ type gcpMachine struct {
 
 const (
 	gcpLinks = "https://www.googleapis.com/compute/v1/"
-	gcpZone  = "projects/p/zones/europe-west1-b/"
+	gcpZones = "projects/p/zones/"
 )
+
+func (m *gcpMachine) zone() string { return cmp.Or(m.Zone, "europe-west1-b") }
+
+func (m *gcpMachine) link() string { return gcpLinks + gcpZones + m.zone() + "/instances/" + m.Name }
 
 // NewGCP returns a project with a subnet and these machines.
 func NewGCP(subnet netip.Prefix, machines ...Machine) *GCP {
@@ -49,20 +54,24 @@ func NewGCP(subnet netip.Prefix, machines ...Machine) *GCP {
 	c.busy = gcpFailed(http.StatusBadRequest, "resourceNotReady", "The resource is not ready")
 	c.throttled = gcpFailed(http.StatusForbidden, "rateLimitExceeded", "Rate Limit Exceeded")
 	c.handle("GET /machine/{name}/computeMetadata/v1/{item...}", c.tell)
-	c.handle("GET /"+gcpZone+"instances/{name}", c.withMachine(func(_ *http.Request, m *gcpMachine) answer { return ok(c.instance(m)) }))
-	c.handle("POST /"+gcpZone+"instances/{name}/testIamPermissions", c.permissions)
+	c.handle("GET /"+gcpZones+"{zone}/instances/{name}", c.withMachine(func(_ *http.Request, m *gcpMachine) answer { return ok(c.instance(m)) }))
+	c.handle("POST /"+gcpZones+"{zone}/instances/{name}/testIamPermissions", c.withMachine(func(r *http.Request, _ *gcpMachine) answer { return c.permissions(r) }))
 	c.handle("POST /projects/{host}/regions/europe-west1/subnetworks/default/testIamPermissions", c.permissions)
 	c.handle("POST /projects/{host}", c.permissions) // HOST:testIamPermissions of Resource Manager
-	c.handle("PATCH /"+gcpZone+"instances/{name}/updateNetworkInterface", c.withMachine(c.update))
+	c.handle("PATCH /"+gcpZones+"{zone}/instances/{name}/updateNetworkInterface", c.withMachine(c.update))
 	c.handle("GET /projects/{project}/aggregated/instances", func(r *http.Request) answer {
 		if r.PathValue("project") != "p" {
 			return gcpFailed(http.StatusForbidden, "forbidden", "Required 'compute.instances.list' permission")
 		}
-		all := []object{}
+		byZone := make(map[string][]object)
 		for _, m := range c.machines {
-			all = append(all, c.instance(m))
+			byZone[m.zone()] = append(byZone[m.zone()], c.instance(m))
 		}
-		return ok(object{"items": object{"zones/europe-west1-b": object{"instances": all}, "zones/us-east1-b": object{"warning": object{}}}})
+		items := object{"zones/us-east1-b": object{"warning": object{}}}
+		for zone, all := range byZone {
+			items["zones/"+zone] = object{"instances": all}
+		}
+		return ok(object{"items": items})
 	})
 	c.handle("GET /projects/{host}/regions/europe-west1/subnetworks/default", func(*http.Request) answer {
 		return ok(object{"ipCidrRange": c.subnet.String(), "secondaryIpRanges": []object{{"rangeName": "vips", "ipCidrRange": "10.9.0.0/24"}}})
@@ -77,14 +86,14 @@ func NewGCP(subnet netip.Prefix, machines ...Machine) *GCP {
 		return c.start(c.global(), r.PathValue("name"), func() { delete(c.routes, r.PathValue("name")) })
 	})
 	c.handle("POST /projects/{host}/global/operations/{id}/wait", c.wait)
-	c.handle("POST /"+gcpZone+"operations/{id}/wait", c.wait)
+	c.handle("POST /"+gcpZones+"{zone}/operations/{id}/wait", c.wait)
 	return c
 }
 
 func (c *GCP) withMachine(f func(*http.Request, *gcpMachine) answer) func(*http.Request) answer {
 	return func(r *http.Request) answer {
 		i := slices.IndexFunc(c.machines, func(m *gcpMachine) bool { return m.Name == r.PathValue("name") })
-		if i < 0 {
+		if zone := r.PathValue("zone"); i < 0 || zone != "" && zone != c.machines[i].zone() {
 			return gcpFailed(http.StatusNotFound, "notFound", "The resource was not found")
 		}
 		return f(r, c.machines[i])
@@ -98,7 +107,7 @@ func gcpFailed(status int, reason, text string) answer {
 func (c *GCP) global() string { return "projects/" + c.Host + "/global/" }
 
 func (c *GCP) instance(m *gcpMachine) object {
-	return object{"name": m.Name, "selfLink": gcpLinks + gcpZone + "instances/" + m.Name, "canIpForward": true, "networkInterfaces": []object{{
+	return object{"name": m.Name, "selfLink": m.link(), "canIpForward": true, "networkInterfaces": []object{{
 		"name": "nic0", "networkIP": m.Address, "aliasIpRanges": m.aliases, "fingerprint": strconv.Itoa(m.fingerprint),
 		"network": gcpLinks + c.global() + "networks/default", "subnetwork": gcpLinks + "projects/" + c.Host + "/regions/" + m.region + "/subnetworks/default",
 	}}}
@@ -147,7 +156,7 @@ func (c *GCP) tell(r *http.Request) answer {
 	return c.withMachine(func(r *http.Request, m *gcpMachine) answer {
 		switch r.PathValue("item") {
 		case "instance/":
-			return ok(object{"name": m.Name, "zone": "projects/1/zones/europe-west1-b", "networkInterfaces": []object{{"mac": m.MAC}}})
+			return ok(object{"name": m.Name, "zone": "projects/1/zones/" + m.zone(), "networkInterfaces": []object{{"mac": m.MAC}}})
 		case "instance/service-accounts/default/token":
 			return ok(object{"access_token": "token", "expires_in": 3599, "token_type": "Bearer"})
 		case "project/project-id":
@@ -199,7 +208,7 @@ func (c *GCP) update(r *http.Request, m *gcpMachine) answer {
 		}
 	}
 	m.fingerprint++
-	return c.start(gcpZone, m.Name, func() { m.aliases = to.AliasIPRanges })
+	return c.start(gcpZones+m.zone()+"/", m.Name, func() { m.aliases = to.AliasIPRanges })
 }
 
 func rangeOf(alias any) string {
@@ -233,17 +242,14 @@ func (c *GCP) Give(machine string, a netip.Addr) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	destination := netip.PrefixFrom(a, a.BitLen()).String()
+	m := c.machines[slices.IndexFunc(c.machines, func(m *gcpMachine) bool { return m.Name == machine })]
 	if !c.subnet.Contains(a) {
 		name := "raftvip-" + strings.ReplaceAll(a.String(), ".", "-") + "-0"
 		c.routes[name] = object{"name": name, "network": gcpLinks + "projects/p/global/networks/default", "destRange": destination,
-			"priority": 65000.0, "nextHopInstance": gcpLinks + gcpZone + "instances/" + machine}
+			"priority": 65000.0, "nextHopInstance": m.link()}
 		return
 	}
-	for _, m := range c.machines {
-		if m.Name == machine {
-			m.aliases = append(m.aliases, map[string]any{"ipCidrRange": destination})
-		}
-	}
+	m.aliases = append(m.aliases, map[string]any{"ipCidrRange": destination})
 }
 
 // Holders says to which machine each alias and each route leads.

@@ -74,8 +74,9 @@ func (d *Driver) Do(ctx context.Context, r message.Request) (message.Answer, err
 		return message.Answer{}, d.fault(err, r.Do)
 	}
 	var a message.Answer
-	var found warnings
+	var found, losses warnings
 	ctx = context.WithValue(ctx, warningsKey{}, &found)
+	ctx = context.WithValue(ctx, lossesKey{}, &losses)
 	switch r.Do {
 	case message.Preflight:
 		err = p.Preflight(ctx, r.Addresses, r.Beside)
@@ -101,7 +102,7 @@ func (d *Driver) Do(ctx context.Context, r message.Request) (message.Answer, err
 	default:
 		err = &message.Error{Class: message.Config, Text: fmt.Sprintf("%q is not known", r.Do)}
 	}
-	a.Warning = strings.Join(found, "; ")
+	a.Warning, a.Loss = strings.Join(found, "; "), strings.Join(losses, "; ")
 	return a, d.fault(err, r.Do)
 }
 

@@ -45,12 +45,18 @@ func Is(err error, class message.Class) bool {
 type (
 	warnings    []string
 	warningsKey struct{}
+	lossesKey   struct{}
 )
 
 // Warn reports a problem that need not prevent a move. It is not safe for
 // concurrent use with one context.
-func Warn(ctx context.Context, text string) {
-	if all, ok := ctx.Value(warningsKey{}).(*warnings); ok && !slices.Contains(*all, text) {
+func Warn(ctx context.Context, text string) { collect(ctx, warningsKey{}, text) }
+
+// WarnOfLoss is Warn for what a move would destroy (message.Answer.Loss).
+func WarnOfLoss(ctx context.Context, text string) { collect(ctx, lossesKey{}, text) }
+
+func collect(ctx context.Context, key any, text string) {
+	if all, ok := ctx.Value(key).(*warnings); ok && !slices.Contains(*all, text) {
 		*all = append(*all, text)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 )
@@ -36,6 +37,19 @@ type configuration struct {
 		NATRules []reference `json:"loadBalancerInboundNatRules"`
 		Gateways []reference `json:"applicationGatewayBackendAddressPools"`
 	}
+}
+
+// balancerLinks names the pools and rules that lead to the configuration. They are recorded in it, and a move deletes it.
+func (c *configuration) balancerLinks() (names []string) {
+	add := func(kind string, all []reference) {
+		for _, r := range all {
+			balancer := path.Dir(path.Dir(r.ID)) // the ID ends in BALANCER/TYPE/NAME
+			names = append(names, kind+" "+last(balancer)+"/"+last(r.ID))
+		}
+	}
+	add("backend pool", slices.Concat(c.Properties.Pools, c.Properties.Gateways))
+	add("NAT rule", c.Properties.NATRules)
+	return names
 }
 
 // A privateAddress is the zero value for a configuration that has a block of addresses.

@@ -103,6 +103,8 @@ func (p *Provider) checkConfigured(ctx context.Context, n network, all []configu
 			if err := p.checkSubnet(ctx, own, a.address); err != nil {
 				return err
 			}
+		} else if links := from.find(a.address).balancerLinks(); len(links) > 0 {
+			cloud.WarnOfLoss(ctx, fmt.Sprintf("a move drops %s from %s, and raftvip cannot put it back", a.address, strings.Join(links, " and ")))
 		}
 		needs = slices.Concat(needs, own.needs(), cmp.Or(from, own).needs())
 		if a.public != "" {

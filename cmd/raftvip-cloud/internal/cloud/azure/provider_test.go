@@ -337,3 +337,26 @@ func TestFreeAddressNeedsNoAccessToTheSubscription(t *testing.T) {
 	lb1.Ready("", configured)
 	lb1.Takes(1, configured)
 }
+
+func TestLoadBalancersOfAnAddressAreALossButNoObstacle(t *testing.T) {
+	for _, c := range []struct{ list, resource, want string }{
+		{"loadBalancerBackendAddressPools", "loadBalancers/lb/backendAddressPools/web", "10.0.0.50 from backend pool lb/web"},
+		{"loadBalancerInboundNatRules", "loadBalancers/lb/inboundNatRules/ssh", "10.0.0.50 from NAT rule lb/ssh"},
+		{"applicationGatewayBackendAddressPools", "applicationGateways/gw/backendAddressPools/web", "10.0.0.50 from backend pool gw/web"},
+	} {
+		f := subscription(configured)
+		f.Link(configured.Address, c.list, c.resource)
+		f.Link(netip.MustParseAddr("10.0.0.2"), c.list, c.resource) // the machine's own address does not move
+		url := cloudtest.Serve(t, f)
+		standby, holder := cloudtest.Start(t, maker, settings(url, "lb1")), cloudtest.Start(t, maker, settings(url, "lb2"))
+		for _, n := range []*cloudtest.Node{standby, holder} {
+			if a := n.Ask(message.Preflight, configured); !a.OK || !strings.Contains(a.Loss, c.want) {
+				t.Errorf("preflight with %s: error %v, loss %q; want the loss %q", c.list, a.Error, a.Loss, c.want)
+			}
+		}
+		standby.Takes(1, configured)
+		if a := holder.Ask(message.Preflight, configured); !a.OK || a.Loss != "" {
+			t.Errorf("preflight with %s after the move: error %v, loss %q; want neither", c.list, a.Error, a.Loss)
+		}
+	}
+}

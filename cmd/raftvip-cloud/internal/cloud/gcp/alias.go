@@ -162,6 +162,18 @@ func (p *Provider) setAliases(ctx context.Context, attempt string, i instance, n
 	}{n.Fingerprint, append([]alias{}, all...)}) // an empty list, not null, which would change nothing
 }
 
+// zoneWarning returns a warning if the holder is in another zone than this machine, or "". An alias must
+// first be removed from its holder, and that request goes to the holder's zone.
+func zoneWarning(m machine, own nic, h holder) string {
+	_, rest, _ := strings.Cut(fullName(h.instance.SelfLink), "/zones/")
+	zone, _, _ := strings.Cut(rest, "/")
+	if zone == last(m.Zone) {
+		return ""
+	}
+	return fmt.Sprintf("%s is in %s and %s in %s, and an alias cannot leave a zone that is down: a zone's outage has no failover; "+
+		"use a route, with an address outside the subnets: --cloud %q (docs/cloud/gcp.md)", h.instance.Name, zone, m.Name, last(m.Zone), "gcp route "+last(own.Network))
+}
+
 // checkAliases asks whether the machine may change the interfaces, and whether the addresses are of
 // the ranges named.
 func (p *Provider) checkAliases(ctx context.Context, m machine, n nic, some []aliased) error {
@@ -174,6 +186,9 @@ func (p *Provider) checkAliases(ctx context.Context, m machine, n nic, some []al
 	for _, h := range holders {
 		if errs = append(errs, h.movable(some)); fullName(h.instance.SelfLink) != m.path() {
 			errs = append(errs, p.permitted(ctx, h.instance.SelfLink, update))
+		}
+		if text := zoneWarning(m, n, h); text != "" {
+			cloud.Warn(ctx, text)
 		}
 	}
 	if err := errors.Join(errs...); err != nil {

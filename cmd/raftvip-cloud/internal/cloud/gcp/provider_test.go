@@ -207,3 +207,24 @@ func TestMoveSucceedsIfTheOldRouteCannotBeDeleted(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAnAliasInAnotherZoneIsWarnedOf(t *testing.T) {
+	for _, c := range []struct {
+		zone    string
+		address message.Address
+		warning string
+	}{
+		{"europe-west1-c", alias, `lb2 is in europe-west1-c and lb1 in europe-west1-b, and an alias cannot leave a zone that is down: a zone's outage has no failover; ` +
+			`use a route, with an address outside the subnets: --cloud "gcp route default"`},
+		{"europe-west1-b", alias, ""},
+		{"europe-west1-c", routed, ""},
+	} {
+		f := cloudfake.NewGCP(netip.MustParsePrefix("10.0.0.0/24"),
+			cloudfake.Machine{Name: "lb1", Address: netip.MustParseAddr("10.0.0.1"), Zone: "europe-west1-b"},
+			cloudfake.Machine{Name: "lb2", Address: netip.MustParseAddr("10.0.0.2"), Zone: c.zone})
+		f.Give("lb2", c.address.Address)
+		n := cloudtest.Start(t, maker, settings(cloudtest.Serve(t, f), "lb1"))
+		n.Ready(c.warning, c.address)
+		n.Takes(1, c.address)
+	}
+}
