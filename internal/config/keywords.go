@@ -107,7 +107,7 @@ var noEffectTable = map[context]map[string]string{
 	),
 	ctxGlobal: table(
 		entry(alwaysSo, "use_symlink_paths"),
-		entry(alwaysSo, "set_supplementary_groups"),
+		entry(alwaysSo, "set_supplementary_groups", "strict_script_exec"),
 		entry(noFirewall, "vrrp_strict", "vrrp_iptables", "vrrp_ipsets", "nftables", "nftables_priority", "nftables_counters",
 			"nftables_ifindex", "nftables_ipvs", "nftables_ipvs_priority", "nftables_ipvs_start_fwmark"),
 		entry(onlyVRRP, "vrrp_skip_check_adv_addr", "vrrp_check_unicast_src", "vrrp_mcast_group4", "vrrp_mcast_group6",

@@ -63,7 +63,7 @@ const rootKeywords = `net_namespace net_namespace_ipvs namespace_with_ipsets ins
 	linkbeat_use_polling linkbeat_interfaces garp_group
 	bfd_instance virtual_server virtual_server_group real_server real_server_group sorry_server SSL`
 
-const globalKeywords = `use_symlink_paths set_supplementary_groups vrrp_strict vrrp_skip_check_adv_addr vrrp_check_unicast_src
+const globalKeywords = `use_symlink_paths set_supplementary_groups strict_script_exec vrrp_strict vrrp_skip_check_adv_addr vrrp_check_unicast_src
 	vrrp_mcast_group4 vrrp_mcast_group6 vrrp_garp_lower_prio_delay vrrp_garp_lower_prio_repeat
 	vrrp_lower_prio_no_advert vrrp_higher_prio_send_advert
 	vrrp_down_timer_adverts vrrp_owner_ignore_adverts log_unknown_vrids
