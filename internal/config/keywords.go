@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // A context is a kind of block.
@@ -59,6 +60,13 @@ func noEffectMessage(keyword, reason string) string {
 func noEffect(ctx context, keyword string) (reason string, ok bool) {
 	reason, ok = noEffectTable[ctx][keyword]
 	return reason, ok
+}
+
+// inIgnoredFamily reports whether a word begins like a group of settings of which none has an effect.
+// Releases have accepted every such word, so a misspelling of one must never prevent loading.
+func inIgnoredFamily(ctx context, word string) bool {
+	families := []string{"nftables", "vrrp_netlink_", "enable_snmp_", "snmp_", "dbus_", "lvs_", "checker_", "bfd_"}
+	return ctx == ctxGlobal && slices.ContainsFunc(families, func(prefix string) bool { return strings.HasPrefix(word, prefix) })
 }
 
 // Reasons that several keywords share.

@@ -109,6 +109,10 @@ func (l *loader) notRead(ctx context, n *syntax.Node, known keywords) {
 		what, skipped = "block", "; skipped as a whole"
 	}
 	hint, meant := suggestion(ctx, keyword, known)
+	if inIgnoredFamily(ctx, keyword) {
+		l.warnf(n.Pos, "%s%s", noEffectMessage(shorten(keyword), "keepalived has no such keyword here"), hint)
+		return
+	}
 	message := fmt.Sprintf("unknown %s %s", what, quoteUnknown(keyword))
 	if known.has(meant) && !inert(meant, known) || ctx.own() {
 		// The author relies on the effect of the intended keyword.
