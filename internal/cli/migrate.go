@@ -81,7 +81,7 @@ To go back, run "raftvip migrate --undo" on one machine after the other.`,
 	c.Flags().BoolVar(&undo, "undo", false, "leave the cluster, and start keepalived again")
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would change, and change nothing")
 	c.Flags().BoolVar(&o.Force, "force", false, "go on even if clients will notice a gap, or the pair loses its failover")
-	c.Flags().BoolVar(&o.AllowMove, "allow-move", false, "go on if the addresses must move, although a hook may then promote a database")
+	c.Flags().BoolVar(&o.AllowMove, "allow-move", false, "go on if the addresses must move, also in --undo, although a hook may then promote a database")
 	c.Flags().BoolVar(&o.KeepName, "keep-name", false, "make the old service's name a second name of raftvip.service")
 	c.Flags().BoolVar(&o.KeepVRRP, "keep-vrrp", false, "go on speaking VRRP, because a further machine still runs keepalived")
 	c.Flags().BoolVar(&o.Finish, "finish", false, "turn VRRP off, because no other machine runs keepalived any more")

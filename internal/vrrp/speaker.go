@@ -63,6 +63,17 @@ func settingsOf(in *config.Instance) speakerSettings {
 	return s
 }
 
+// ExpectOf returns the advertisements that an instance's virtual router accepts with the addresses of its file.
+func ExpectOf(in *config.Instance) vrrpcompat.Expect {
+	e := settingsOf(in).expect
+	for _, a := range in.Addresses {
+		if !a.Excluded {
+			e.Addresses.Addresses = append(e.Addresses.Addresses, a.Prefix.Addr())
+		}
+	}
+	return e
+}
+
 func hmacOf(h *config.HMAC) vrrpcompat.HMAC {
 	modes := map[config.HMACMode]vrrpcompat.HMACMode{
 		config.HMACEnforce: vrrpcompat.HMACEnforce, config.HMACPermissive: vrrpcompat.HMACPermissive, config.HMACReceiveOnly: vrrpcompat.HMACReceiveOnly,

@@ -9,46 +9,44 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/mdlayher/packet"
+	"github.com/vishvananda/netlink"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
 	"github.com/raftvip/raftvip/internal/config"
+	"github.com/raftvip/raftvip/vrrpcompat"
 )
 
-const (
-	protocolVRRP = 112
-	// The offsets of the protocol number in the two IP headers, and the sizes of the fixed headers.
-	ipv4Protocol, ipv6Protocol         = 9, 6
-	ipv4Header, ipv6Header, vrrpHeader = 20, 40, 8
-)
+// This file captures VRRP packets.
 
-// advertFilter passes the VRRP packets that arrive for this machine. A packet of a VLAN passes on the VLAN's interface.
+// advertFilter passes the VRRP packets that this machine sends or that arrive for it, also behind the authentication
+// header of auth_type AH. A packet of a VLAN passes on the VLAN's interface.
 var advertFilter = []bpf.Instruction{
 	bpf.LoadExtension{Num: bpf.ExtType},
-	bpf.JumpIf{Cond: bpf.JumpGreaterOrEqual, Val: unix.PACKET_OTHERHOST, SkipTrue: 10},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.PACKET_OTHERHOST, SkipTrue: 12},
 	bpf.LoadExtension{Num: bpf.ExtVLANTagPresent},
-	bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: 0, SkipTrue: 8},
+	bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: 0, SkipTrue: 10},
 	bpf.LoadExtension{Num: bpf.ExtProto},
-	bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.ETH_P_IP, SkipFalse: 2},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.ETH_P_IP, SkipFalse: 4},
 	bpf.LoadAbsolute{Off: ipv4Protocol, Size: 1},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: protocolAH, SkipFalse: 4},
+	bpf.LoadAbsolute{Off: ipv4Header, Size: 1},
 	bpf.Jump{Skip: 2},
 	bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.ETH_P_IPV6, SkipFalse: 3},
 	bpf.LoadAbsolute{Off: ipv6Protocol, Size: 1},
-	bpf.JumpIf{Cond: bpf.JumpEqual, Val: protocolVRRP, SkipFalse: 1},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrpcompat.Protocol, SkipFalse: 1},
 	bpf.RetConstant{Val: 1 << 16},
 	bpf.RetConstant{Val: 0},
 }
 
-// sentFilter is advertFilter for the packets that this machine sends.
-var sentFilter = slices.Concat(advertFilter[:1], []bpf.Instruction{bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.PACKET_OUTGOING, SkipTrue: 10}}, advertFilter[2:])
-
-// capture passes the IP packets that pass a filter to found, until that returns true or ctx ends. It uses a packet
+// capture passes the IP packets with VRRP to found, until that returns true or ctx ends. It uses a packet
 // socket, which also sees what the firewall or a virtual MAC interface would take.
-func capture(ctx context.Context, program []bpf.Instruction, found func(ip []byte) bool) error {
-	filter, err := bpf.Assemble(program)
+func capture(ctx context.Context, found func(ip []byte, link int, sent bool) bool) error {
+	filter, err := bpf.Assemble(advertFilter)
 	if err != nil {
 		return err
 	}
@@ -57,17 +55,70 @@ func capture(ctx context.Context, program []bpf.Instruction, found func(ip []byt
 		return err
 	}
 	defer conn.Close()
+	raw, err := conn.SyscallConn() // conn.ReadFrom tells neither the interface nor the direction
+	if err != nil {
+		return err
+	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) }) // it fails only after the close
 	defer stop()
 	for buf := make([]byte, 1<<16); ; {
-		n, _, err := conn.ReadFrom(buf)
-		if errors.Is(err, os.ErrDeadlineExceeded) {
+		n, from, err := receive(raw, buf)
+		switch {
+		case errors.Is(err, os.ErrDeadlineExceeded):
+			return nil
+		case err != nil:
+			return err
+		case from.Hatype == unix.ARPHRD_LOOPBACK: // keepalived also sends to a unicast_peer that is its own machine
+		case found(buf[:n], from.Ifindex, from.Pkttype == unix.PACKET_OUTGOING):
 			return nil
 		}
-		if err != nil || found(buf[:n]) {
-			return err
+	}
+}
+
+func receive(raw syscall.RawConn, buf []byte) (n int, _ *unix.SockaddrLinklayer, _ error) {
+	var from unix.Sockaddr
+	var failed error
+	err := raw.Read(func(fd uintptr) bool {
+		n, from, failed = unix.Recvfrom(int(fd), buf, 0)
+		return !errors.Is(failed, unix.EAGAIN)
+	})
+	if err := cmp.Or(err, failed); err != nil {
+		return 0, nil, err
+	}
+	return n, from.(*unix.SockaddrLinklayer), nil
+}
+
+func (thisHost) Listen(ctx context.Context, instances []*config.Instance, heard func(Packet)) error {
+	names, err := linkNames(instances)
+	if err != nil {
+		return err
+	}
+	members, unjoined := joinGroups(instances)
+	for _, member := range members {
+		defer member.Close()
+	}
+	err = capture(ctx, func(ip []byte, link int, sent bool) bool {
+		if d, ok := datagramIn(ip); ok {
+			heard(Packet{Datagram: d, Link: names[link], Sent: sent})
+		}
+		return false
+	})
+	return cmp.Or(err, unjoined)
+}
+
+// linkNames returns the names of the interfaces by their index. An instance can use an alternative name, which then wins.
+func linkNames(instances []*config.Instance) (map[int]string, error) {
+	links, err := net.Interfaces()
+	names := make(map[int]string)
+	for _, link := range links {
+		names[link.Index] = link.Name
+	}
+	for _, in := range instances {
+		if link, missing := netlink.LinkByName(in.Interface); missing == nil { // a missing interface has no packets
+			names[link.Attrs().Index] = in.Interface
 		}
 	}
+	return names, err
 }
 
 func (thisHost) HearMaster(ctx context.Context, instances []*config.Instance, ignore func(netip.Addr) bool) (master netip.Addr, _ error) {
@@ -75,8 +126,8 @@ func (thisHost) HearMaster(ctx context.Context, instances []*config.Instance, ig
 	for _, member := range members {
 		defer member.Close()
 	}
-	err := capture(ctx, advertFilter, func(ip []byte) bool {
-		if sender, found := masterIn(ip, instances); found && !ignore(sender) {
+	err := capture(ctx, func(ip []byte, _ int, sent bool) bool {
+		if sender, found := masterIn(ip, instances); found && !sent && !ignore(sender) {
 			master = sender
 		}
 		return master.IsValid()
@@ -88,9 +139,9 @@ func (thisHost) HearMaster(ctx context.Context, instances []*config.Instance, ig
 }
 
 func (thisHost) Advertised(ctx context.Context, instances []*config.Instance) (names []string, _ error) {
-	err := capture(ctx, sentFilter, func(ip []byte) bool {
+	err := capture(ctx, func(ip []byte, _ int, sent bool) bool {
 		for i, in := range instances {
-			if _, sent := masterIn(ip, instances[i:i+1]); sent && !slices.Contains(names, in.Name) {
+			if _, found := masterIn(ip, instances[i:i+1]); found && sent && !slices.Contains(names, in.Name) {
 				names = append(names, in.Name)
 			}
 		}
@@ -124,33 +175,4 @@ func joinGroup(name string, group netip.Addr) (*net.UDPConn, error) {
 		return nil, err
 	}
 	return net.ListenMulticastUDP("udp", link, &net.UDPAddr{IP: group.AsSlice()})
-}
-
-// masterIn returns the sender of an IP packet if that advertises itself as the master of an instance. It checks
-// neither version nor password: a master that raftvip would ignore takes the addresses all the same.
-func masterIn(ip []byte, instances []*config.Instance) (sender netip.Addr, found bool) {
-	var advert []byte
-	switch {
-	case len(ip) >= ipv4Header && ip[0]>>4 == 4:
-		sender, advert = netip.AddrFrom4([4]byte(ip[12:])), ip[min(len(ip), int(ip[0]&0xf)*4):]
-	case len(ip) >= ipv6Header && ip[0]>>4 == 6:
-		sender, advert = netip.AddrFrom16([16]byte(ip[8:])), ip[ipv6Header:]
-	}
-	if len(advert) < vrrpHeader {
-		return netip.Addr{}, false
-	}
-	vrid, priority, count := int(advert[1]), advert[2], int(advert[3])
-	var listed []netip.Addr
-	for field := range slices.Chunk(advert[vrrpHeader:], sender.BitLen()/8) {
-		if addr, ok := netip.AddrFromSlice(field); ok && len(listed) < count {
-			listed = append(listed, addr)
-		}
-	}
-	// Another site on the LAN can use the same number for other addresses.
-	advertised := func(in *config.Instance) bool {
-		shares := slices.ContainsFunc(in.Addresses, func(a config.Address) bool { return slices.Contains(listed, a.Prefix.Addr()) })
-		return in.VirtualRouterID == vrid && (shares || count == 0)
-	}
-	resigns := priority == 0
-	return sender, !resigns && slices.ContainsFunc(instances, advertised)
 }

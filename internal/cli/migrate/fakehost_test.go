@@ -24,6 +24,7 @@ import (
 
 const (
 	oldUnit    = "keepalived.service"
+	oldProgram = "/sbin/keepalived"
 	oldFile    = "/etc/keepalived/keepalived.conf"
 	dropInFile = unitDir + "/" + oldUnit + ".d/zz-raftvip-migrate.conf"
 	aliasFile  = unitDir + "/" + oldUnit
@@ -46,6 +47,7 @@ type fakeHost struct {
 	t    *testing.T
 	root string
 	fakePlace
+	fakeWire
 
 	old, own, haproxy fakeUnit
 	// loaded is keepalived's drop-in as of the last daemon-reload.
@@ -117,7 +119,7 @@ func (h *fakeHost) Keepalived() []keepalived.Process {
 	if !h.old.active {
 		return nil
 	}
-	found := []keepalived.Process{{PIDs: []int{76, 77}, Name: "keepalived", Argv: []string{"/sbin/keepalived", "-n"}, Unit: oldUnit, File: h.Path(oldFile), VRRP: !h.checkOnly, LVS: true}}
+	found := []keepalived.Process{{PIDs: []int{76, 77}, Name: "keepalived", Argv: []string{oldProgram, "-n"}, Unit: oldUnit, File: h.Path(oldFile), VRRP: !h.checkOnly, LVS: true}}
 	if h.alter != nil {
 		h.alter(&found[0])
 	}

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,9 @@ type fakePlace struct {
 	legacy *keepalived.Legacy
 	// usurps makes a keepalived beside the daemon become the master, whatever the daemon is.
 	usurps bool
+	// version is what keepalived prints for --version, if that is not "". mayNotCreateFIFO is true under SELinux.
+	version          string
+	mayNotCreateFIFO bool
 }
 
 var errNoPlace = errors.New("this machine only moves")
@@ -38,6 +42,13 @@ func (h *fakeHost) CanCover() error {
 		return errNoPlace
 	}
 	return nil
+}
+
+func (h *fakeHost) Version(_ context.Context, program string) (string, error) {
+	if program != oldProgram {
+		return "", os.ErrNotExist
+	}
+	return cmp.Or(h.version, "Keepalived v2.2.7 (01/16,2022)"), nil
 }
 
 func (h *fakeHost) Scripts([]int) ([]Script, error) { return h.scripts, h.CanCover() }
@@ -116,7 +127,7 @@ func (h *fakeHost) guardVerb(verb string) error {
 func (h *fakeHost) oldReads() {
 	h.hookless = h.old.active && strings.Contains(h.read(oldFile), statesFIFO)
 	state := map[bool]string{true: "MASTER", false: "BACKUP"}[h.serves || h.usurps]
-	if h.hookless {
+	if h.hookless && !h.mayNotCreateFIFO {
 		h.write(statesFIFO, fmt.Sprintf("INSTANCE \"V\" BACKUP 100\nINSTANCE \"V\" %s 100\n", state))
 	}
 }

@@ -169,6 +169,15 @@ func (m *siteMachine) HearMaster(ctx context.Context, _ []*config.Instance, igno
 	return netip.Addr{}, nil
 }
 
+func (m *siteMachine) Listen(ctx context.Context, instances []*config.Instance, heard func(Packet)) error {
+	// The command asks for the addresses meanwhile, so only that goroutine may hold an election.
+	if master := m.site.master; master != nil {
+		heard(advertOf(m.t, instances[0], master.address(), master == m))
+	}
+	<-ctx.Done()
+	return nil
+}
+
 func (m *siteMachine) systemctl(ctx context.Context, args ...string) (string, error) {
 	if err := ctx.Err(); err != nil {
 		return "", err

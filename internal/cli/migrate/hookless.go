@@ -14,9 +14,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/keepalived"
 	"github.com/raftvip/raftvip/internal/node/configfile"
+	"github.com/raftvip/raftvip/internal/wait"
 )
 
 // This file shows keepalived its files without their hooks. Copies are mounted over the files, which do not change.
@@ -144,6 +146,26 @@ func (m *Migration) cover(ctx context.Context, copies map[string][]byte) (uncove
 		return uncover, fmt.Errorf("%s: the line repeats a hook, and cannot be hidden from keepalived", left[0])
 	}
 	return uncover, nil
+}
+
+// fifoWithin is ample time for a started keepalived to create its FIFO. It does so before any start-up delay.
+const fifoWithin = 5 * time.Second
+
+// awaitFIFO fails unless keepalived creates the FIFO. keepalived only logs a refusal, and goes on without reporting its states.
+func (m *Migration) awaitFIFO(ctx context.Context) error {
+	for began := time.Now(); !exists(m.Host.Path(statesFIFO)); {
+		switch late := time.Since(began) > fifoWithin; {
+		case late && !m.oldSpeaksVRRP():
+			return fmt.Errorf(`%s has ended after its start; "journalctl -u %[1]s" shows why`, m.old.Unit)
+		case late:
+			err := fmt.Errorf("keepalived has not created the FIFO %s, on which it must report its states; SELinux forbids that on RHEL, and a sandbox of %s can too", statesFIFO, m.old.Unit)
+			return api.WithHint(err, "to go back by moving the addresses, stop the writers, if there are any, and add --allow-move")
+		}
+		if err := wait.Sleep(ctx, poll); err != nil {
+			return errInterrupted
+		}
+	}
+	return nil
 }
 
 // stateLine matches the lines of a FIFO that report a new state.

@@ -36,6 +36,8 @@ type Host interface {
 	// HearMaster returns the first machine that advertises itself as the VRRP master of an instance, and is not
 	// ignored. It returns the zero value when ctx ends.
 	HearMaster(ctx context.Context, instances []*config.Instance, ignore func(netip.Addr) bool) (netip.Addr, error)
+	// Listen passes the VRRP packets of all interfaces to heard until ctx ends. A packet's payload is valid only during the call.
+	Listen(ctx context.Context, instances []*config.Instance, heard func(Packet)) error
 	// Answered reports whether another machine answers for an address on an interface.
 	Answered(ctx context.Context, link string, addr netip.Addr) (bool, error)
 	// Drops reports whether this machine's firewall drops the packets to one of its addresses on an interface.
@@ -45,6 +47,8 @@ type Host interface {
 	// Scripts returns the scripts that the processes of a keepalived run. Kill ends those processes at once.
 	Scripts(daemon []int) ([]Script, error)
 	Kill(daemon []int) error
+	// Version returns what a program prints for --version.
+	Version(ctx context.Context, program string) (string, error)
 	// Cover makes a file read as another text until Uncover or the next boot. CanCover says why services would not see that.
 	Cover(path string, text []byte) error
 	Uncover(path string) error

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/raftvip/raftvip/cluster/state"
 	"github.com/raftvip/raftvip/internal/api"
 	"github.com/raftvip/raftvip/internal/config"
 	"github.com/raftvip/raftvip/internal/keepalived"
@@ -80,7 +81,7 @@ func (m *Migration) replace(ctx context.Context) error {
 		err = m.supplant(ctx)
 		if mayGoBack := ctx.Err() == nil && m.oldSpeaksVRRP(); err != nil && mayGoBack {
 			m.step("going back; %s has not been disturbed", m.old.Unit)
-			return errors.Join(api.WithHint(err, "fix the cause, and begin again"), m.backOut(ctx))
+			return errors.Join(api.WithHint(err, beginAgain(err)), m.backOut(ctx))
 		}
 	default: // keepalived was stopped since, so there is nothing to inherit
 		err = errors.Join(m.systemctl(ctx, "stop", ownUnit), ignoreMissing(os.Remove(m.successionPath())))
@@ -89,6 +90,14 @@ func (m *Migration) replace(ctx context.Context) error {
 		err = m.settleIn(context.WithoutCancel(ctx))
 	}
 	return api.WithHint(err, goOn)
+}
+
+// beginAgain is the hint after a failure that has left keepalived undisturbed.
+func beginAgain(cause error) string {
+	if refusal, refused := errors.AsType[*state.Refusal](cause); refused && refusal.Code == state.CodeSilences && refusal.Hint != "" {
+		return refusal.Hint + "; then begin again"
+	}
+	return "fix the cause, and begin again"
 }
 
 // settleIn makes raftvip this machine's service, once keepalived has ended.
@@ -140,6 +149,11 @@ func (m *Migration) passPIDFile(ctx context.Context) error {
 
 // supplant kills keepalived when the daemon can continue its work. Until then keepalived notices nothing.
 func (m *Migration) supplant(ctx context.Context) error {
+	if m.masters == nil { // the file may have been edited since the interrupted run
+		if err := m.checkMasters(ctx); err != nil {
+			return err
+		}
+	}
 	if err := m.startBeside(ctx); err != nil {
 		return err
 	}
@@ -159,6 +173,9 @@ func (m *Migration) supplant(ctx context.Context) error {
 	}
 	masters, err := m.mastered(ctx)
 	if err != nil {
+		return err
+	}
+	if err := m.checkPreemption(ctx, masters); err != nil {
 		return err
 	}
 	if len(masters) > 0 {

@@ -244,19 +244,6 @@ func TestUndoDismissesAKeepalivedThatUsurps(t *testing.T) {
 	})
 }
 
-func TestUndoThatMustMoveSaysSoAndGoesOn(t *testing.T) {
-	onBackup(t, "a hook runs", instanceWith(promotes), func(t *testing.T, h *fakeHost) {
-		h.inPlace = true
-		testutil.Must(t, h.run(joiningInPlace))
-		h.spoil = func(st *api.Status) { st.Hooks = []api.Hook{{Name: "V", Hook: "notify_master", Running: true}} }
-		for _, o := range []Options{{DryRun: true}, {}} {
-			testutil.Must(t, h.undo(o))
-			wantText(t, h.talk.String(), "will move", "notify_master of V still runs", "can be lost")
-		}
-		h.wantKeepalived()
-	})
-}
-
 func TestUndoMovesMoreAddressesThanKeepalivedReloadsInTime(t *testing.T) {
 	var addresses strings.Builder
 	for i := range mostReloaded {

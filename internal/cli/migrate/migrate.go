@@ -56,6 +56,8 @@ type Migration struct {
 	old     service
 	file    *config.Config
 	invited invitation
+	// masters has the other machines that were VRRP masters before the replacement, by instance. It is nil until this run has listened.
+	masters map[string]master
 	// withOwn and separate say what configfile.MigratedPath has beside keepalived's file.
 	withOwn, separate bool
 	// complete is true when this run has seen that no keepalived remains.
@@ -112,6 +114,9 @@ func (m *Migration) run(ctx context.Context) error {
 			return err
 		}
 		if err := m.tryChecks(ctx); err != nil {
+			return err
+		}
+		if err := m.checkMasters(ctx); err != nil {
 			return err
 		}
 		if err := m.recogniseMaster(); err != nil {
@@ -177,7 +182,10 @@ func (m *Migration) serve(ctx context.Context, mayEndVRRP bool) (complete bool, 
 	if err != nil {
 		return false, err
 	}
-	return complete, m.awaitStatus(ctx, "every address is served", served)
+	if err := m.awaitStatus(ctx, "every address is served", served); err != nil || complete {
+		return complete, err
+	}
+	return false, m.checkSoleMaster(ctx)
 }
 
 // finish turns VRRP off on the operator's word.

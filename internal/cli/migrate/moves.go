@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -108,10 +109,33 @@ func (m *Migration) checkMove() error {
 		m.tell(notice{loss: moves + "; each move ends open connections"})
 		return nil
 	}
+	return m.guardData(moves, h, m.AllowMove)
+}
+
+// guardData refuses a move that runs a hook, unless the operator has accepted that. moves says what will move, and why.
+func (m *Migration) guardData(moves string, h *config.Hook, accepted bool) error {
 	const fix = "stop the writers, if there are any, and add --allow-move; check the roles before you start the writers again"
-	if m.AllowMove || m.DryRun {
+	switch {
+	case accepted:
+		m.tell(notice{loss: moves}, notice{dataRisk(h), "check the roles before you start the writers again"})
+		return nil
+	case m.DryRun:
 		m.tell(notice{loss: moves}, notice{dataRisk(h), fix})
 		return nil
 	}
 	return state.Refuse(state.CodeSilences, fix, "%s; %s; nothing was changed", moves, dataRisk(h))
+}
+
+// checkUndoMove is checkMove for the way back. --force also accepts the risk, because it is the way out of a broken cluster.
+func (m *Migration) checkUndoMove(why string, cause *config.Hook) error {
+	moves := "the addresses that this machine serves will move, and its hooks will run, because " + why
+	var promotes *config.Hook
+	if m.file != nil { // --force goes on without a valid file
+		promotes, _ = promotion(m.file)
+	}
+	if h := cmp.Or(promotes, cause); h != nil {
+		return m.guardData(moves, h, m.AllowMove || m.Force)
+	}
+	m.tell(notice{loss: moves})
+	return nil
 }

@@ -121,7 +121,7 @@ func ahNotices(c *config.Config, unit string) []notice {
 	return []notice{{
 		loss: strings.Join(lines, ", ") + ": raftvip does not support auth_type AH, so it would not hear keepalived, and both machines would become master",
 		fix: fmt.Sprintf(`write "auth_type PASS" on both machines, which sends the password in clear; then run "systemctl stop %[1]s" on the backup, `+
-			`"systemctl reload %[1]s" on the master, and "systemctl start %[1]s" on the backup; or accept two masters with --force`, unit),
+			`"systemctl reload %[1]s" on the master, and "systemctl start %[1]s" on the backup; if no other machine runs keepalived, add --force instead`, unit),
 	}}
 }
 

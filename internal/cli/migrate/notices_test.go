@@ -238,13 +238,17 @@ func TestAHIsRefusedWhereKeepalivedUsesIt(t *testing.T) {
 	const ah = "authentication {\nauth_type AH\nauth_pass lab\n}\n"
 	with := func(lines string) string { return strings.Replace(instance, "lo\n", "lo\n"+lines, 1) }
 	onBackup(t, "in use", with(ah), func(t *testing.T, h *fakeHost) {
-		testutil.Must(t, h.run(Options{DryRun: true}))
+		wantError(t, h.run(Options{DryRun: true}), "second master")
 		wantText(t, h.talk.String(), "both machines would become master")
 		for _, o := range []Options{{}, joiningInPlace} {
 			wantError(t, h.run(o), "keepalived.conf:4:", "auth_type PASS", "--force")
 			h.wantSteps()
 			h.wantFiles()
 		}
+		wantError(t, h.run(Options{Force: true}), "second master", "has auth_type AH")
+		h.wantSteps()
+
+		h.serves, h.inPlace = true, true
 		if testutil.Must(t, h.run(Options{Force: true})); !h.invited().Force {
 			t.Errorf("the next machine would refuse the printed line:\n%s", &h.out)
 		}

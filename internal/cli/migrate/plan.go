@@ -44,7 +44,7 @@ func (m *Migration) survey(ctx context.Context) error {
 		return err
 	}
 	m.old = service{Unit: p.Unit, File: p.File, Enabled: enabled, Alias: m.KeepName, PIDFile: p.PIDFile, KeepsAddresses: p.KeepsAddresses}
-	m.old.Umask = p.Umask
+	m.old.Program, m.old.Umask = p.Argv[0], p.Umask
 	invalid := m.readFiles()
 	// The additions come before that error, because the file can fail for lack of a variable.
 	if err := cmp.Or(m.tellAdditions(ctx), invalid); err != nil {

@@ -33,6 +33,8 @@ type service struct {
 	Unit    string `json:"unit"`
 	File    string `json:"file"`
 	Enabled bool   `json:"enabled"`
+	// Program is its executable. The record of release 1.2.0 lacks it.
+	Program string `json:"program,omitempty"`
 	// Checker is the command line with which it stays for its virtual_server blocks, or nil.
 	Checker []string `json:"checker,omitempty"`
 	// KeepsAddresses is true if it runs with -V.

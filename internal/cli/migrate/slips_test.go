@@ -158,9 +158,9 @@ func TestMasterInAPacket(t *testing.T) {
 		t.Fatal(diags)
 	}
 	packet := func(from string, vrid, priority byte, listed string) []byte {
-		sender, header := netip.MustParseAddr(from), append([]byte{0x45}, make([]byte, 11)...)
+		sender, header := netip.MustParseAddr(from), append([]byte{0x45, 0, 0, 32}, make([]byte, 8)...)
 		if sender.Is6() {
-			header = append([]byte{0x60}, make([]byte, 7)...)
+			header = []byte{0x60, 0, 0, 0, 0, 24, 0, 0}
 		}
 		return slices.Concat(header, sender.AsSlice(), sender.AsSlice(), []byte{0x31, vrid, priority, 1, 0, 100, 0, 0}, netip.MustParseAddr(listed).AsSlice())
 	}

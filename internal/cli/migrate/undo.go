@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,15 +32,21 @@ func (m *Migration) Undo(ctx context.Context) error {
 	}
 	m.undoes = true
 	if m.Force {
-		return m.undoByMove(ctx, "--force stops raftvip at once")
+		return m.undoByMove(ctx, "--force stops raftvip at once", nil)
 	}
 	st, err := m.status(ctx)
 	if err != nil {
-		return m.undoByMove(ctx, "")
+		return m.undoByMove(ctx, "", nil)
 	}
 	isPassive := st.Config.Passive
-	if why := m.whyUndoMoves(st); why != "" && !isPassive {
-		return m.undoByMove(ctx, why)
+	if !isPassive {
+		reloaded, whyReloaded, err := m.hookAtReload(ctx)
+		if err != nil {
+			return err
+		}
+		if why := cmp.Or(m.whyUndoMoves(st), whyReloaded); why != "" {
+			return m.undoByMove(ctx, why, reloaded)
+		}
 	}
 	fmt.Fprintf(m.Out, "%s will run %s again, and continue in raftvip's state: no address moves, and no hook runs.\n", m.old.Unit, m.old.File)
 	for _, link := range m.bareLinks() {
@@ -54,7 +61,7 @@ func (m *Migration) Undo(ctx context.Context) error {
 	}
 	err = m.undoInPlace(ctx, st)
 	if mayMove := m.AllowMove && ctx.Err() == nil && !m.oldSpeaksVRRP(); err != nil && mayMove {
-		return m.undoByMove(ctx, err.Error())
+		return m.undoByMove(ctx, err.Error(), nil)
 	}
 	if err != nil && api.HintOf(err) == "" {
 		err = api.WithHint(err, "fix the cause, if there is one, and repeat this command; with --allow-move it then moves the addresses if it must")
@@ -62,17 +69,15 @@ func (m *Migration) Undo(ctx context.Context) error {
 	return err
 }
 
-// undoByMove says beforehand why the addresses leave this machine, unless why is "".
-func (m *Migration) undoByMove(ctx context.Context, why string) error {
-	fmt.Fprintf(m.Out, "raftvip will hand over, stop and be disabled. %s will run %s again.\n", m.old.Unit, m.old.File)
+// undoByMove says beforehand why the addresses leave this machine. why is "" without a daemon, which serves none.
+// cause is the hook that rules out the way back in place, or nil.
+func (m *Migration) undoByMove(ctx context.Context, why string, cause *config.Hook) error {
 	if why != "" {
-		m.tell(notice{loss: "the addresses that this machine serves will move, and its hooks will run, because " + why})
-	}
-	if why != "" && m.file != nil { // --force goes on without a valid file
-		if h, risky := promotion(m.file); risky {
-			m.tell(notice{loss: dataRisk(h)})
+		if err := m.checkUndoMove(why, cause); err != nil {
+			return err
 		}
 	}
+	fmt.Fprintf(m.Out, "raftvip will hand over, stop and be disabled. %s will run %s again.\n", m.old.Unit, m.old.File)
 	if m.DryRun {
 		fmt.Fprintln(m.Out, "dry run; nothing was changed")
 		return nil

@@ -16,7 +16,8 @@ import (
 )
 
 // This file brings keepalived back in place. keepalived cannot adopt a state: it starts as a backup, and runs its hooks.
-// But a reload keeps the state, and runs none. So it starts beside the daemon without its hooks, and gets them by a reload.
+// But a reload keeps the state, and runs none, except as in oldreload.go. So it starts beside the daemon without its hooks,
+// and gets them by a reload.
 
 // mostReloaded is how many addresses keepalived may have at that reload. With 4000 it was silent for up to 20 s, so its peer took over.
 const mostReloaded = 1000
@@ -144,6 +145,9 @@ func (m *Migration) doubleDaemon(ctx context.Context) (err error) {
 	}
 	m.step("starting %s beside raftvip, without its hooks", m.old.Unit)
 	if err := m.systemctl(steady, "start", m.old.Unit); err != nil {
+		return err
+	}
+	if err := m.awaitFIFO(ctx); err != nil {
 		return err
 	}
 	return m.awaitSameStates(ctx)

@@ -166,7 +166,7 @@ func TestMigrationCaseInPlaceOfALargeSite(t *testing.T) {
 				f.andBack(clients)
 			} else {
 				for _, m := range slices.Backward(f.machines) {
-					f.says(m, "raftvip migrate --undo", "because with more than 1000 addresses")
+					f.says(m, "raftvip migrate --undo --allow-move", "because with more than 1000 addresses")
 				}
 			}
 			s.awaitAddresses(f)

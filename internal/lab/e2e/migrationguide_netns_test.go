@@ -159,8 +159,9 @@ func TestMigrationGuide(t *testing.T) {
 	})
 	f.becameMaster("the migration with a virtual server", 1, 1)
 	f.unnoticed("the way back with a virtual server", documentedVIP, func() {
-		f.run(lb2, "raftvip migrate --undo")
-		f.run(lb1, "raftvip migrate --undo")
+		f.prints(lb2, "raftvip migrate --undo", "add --allow-move")
+		f.run(lb2, "raftvip migrate --undo --allow-move")
+		f.run(lb1, "raftvip migrate --undo --allow-move")
 		f.waitOwner(documentedVIP, lb1)
 		f.runAll(isAsBefore)
 	})
@@ -171,10 +172,10 @@ func TestMigrationGuide(t *testing.T) {
 	f.unnoticed("the migration with nopreempt", documentedVIP, func() {
 		f.run(lb1, nextLine(f.run(lb2, "raftvip migrate --allow-move")))
 		f.waitOwner(documentedVIP, lb2)
-		f.run(lb1, "raftvip migrate --undo")
+		f.run(lb1, "raftvip migrate --undo --allow-move")
 	})
 	f.becameMaster("the migration with nopreempt", 0, 1)
-	f.run(lb2, "raftvip migrate --undo")
+	f.run(lb2, "raftvip migrate --undo --allow-move")
 	f.waitOwner(documentedVIP, lb1)
 
 	// And with use_vmac, whose interface is made anew when VRRP is turned on or off.
@@ -191,9 +192,9 @@ func TestMigrationGuide(t *testing.T) {
 		f.run(lb1, nextLine(f.run(lb2, "raftvip migrate --allow-move")))
 		f.prints(lb2, "ip address", documentedVIP.String()+"/")
 	})
-	f.costsAtMost(virtualMACGap, "the way back with use_vmac", documentedVIP, func() { f.run(lb1, "raftvip migrate --undo") })
+	f.costsAtMost(virtualMACGap, "the way back with use_vmac", documentedVIP, func() { f.run(lb1, "raftvip migrate --undo --allow-move") })
 	f.becameMaster("the migration with use_vmac", 0, 1)
-	f.run(lb2, "raftvip migrate --undo")
+	f.run(lb2, "raftvip migrate --undo --allow-move")
 	f.prints(lb1, "ip address", documentedVIP.String()+"/")
 	f.runAll("sed -i '/^use_vmac/d' " + keepalivedFile)
 

@@ -370,7 +370,7 @@ done <"$1"
 	f.servesThrough("the migration", 2*time.Second, func() { f.says(lb1, f.migrateFirst(lb2), "handles SIGTERM") })
 	f.keepsServing(lb1)
 	for _, m := range []*netlab.Machine{lb2, lb1} {
-		f.says(m, "raftvip migrate --undo", "will move")
+		f.says(m, "raftvip migrate --undo --allow-move", "will move")
 	}
 	f.awaitPageFrom(lb1)
 	f.keepsServing(lb1)
@@ -385,7 +385,7 @@ func TestMigrationCaseInPlaceOfARouter(t *testing.T) {
 	f.inPlace("the migration", f.webClients(documentedVIP, lb1), func() { f.migrateBoth("") })
 	f.run(lb1, "ip route | grep 198.18.2.0/24")
 	for _, m := range []*netlab.Machine{lb2, lb1} {
-		f.says(m, "raftvip migrate --undo", "removes the routes that a hook has added")
+		f.says(m, "raftvip migrate --undo --allow-move", "removes the routes that a hook has added")
 	}
 	f.prints(lb1, "ip route", "198.18.2.0/24")
 }
@@ -407,7 +407,7 @@ func TestMigrationCaseInPlaceOfAnUndoAfterATransfer(t *testing.T) {
 	f.migrateBoth("")
 	f.run(lb1, "raftvip transfer lb2")
 	f.awaitPageFrom(lb2)
-	f.says(lb1, "raftvip migrate --undo", "lb1 has a higher priority than lb2, and will preempt it")
+	f.says(lb1, "raftvip migrate --undo --allow-move", "lb1 has a higher priority than lb2, and will preempt it")
 	f.awaitPageFrom(lb1)
 	f.forgetHooks()
 	f.inPlace("the second undo", f.webClients(documentedVIP, lb1), func() { f.tells(lb2, "raftvip migrate --undo") })

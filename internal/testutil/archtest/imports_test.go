@@ -327,7 +327,7 @@ func TestInternalPackagesHaveOnlyListedImporters(t *testing.T) {
 			"health reports must reach the owner only through the policy"},
 		"internal/dataplane/loopback": {[]string{"internal/daemon/grouprunner", "internal/cli"}, "its addresses answer without a lease"},
 		"internal/placement":          {[]string{"internal/dataplane", "internal/dataplane/loopback", "internal/node/configfile", "internal/vrrp", "internal/conflict", "internal/daemon/grouprunner", "internal/daemon/member", "internal/daemon/reporting", "internal/server", "internal/server/commands", "internal/server/diagnose", "internal/server/preflight", "internal/server/status", "internal/daemon", "internal/daemon/twocards", "internal/cli", "internal/cli/migrate"}, "the owner is given addresses, not where they come from"},
-		"internal/vrrp":               {[]string{"internal/server/status", "internal/daemon/grouprunner", "internal/daemon"}, "the owner reaches VRRP only through an interface"},
+		"internal/vrrp":               {[]string{"internal/server/status", "internal/daemon/grouprunner", "internal/daemon", "internal/cli/migrate"}, "the owner reaches VRRP only through an interface"},
 		"internal/dataplane":          {[]string{"internal/daemon/grouprunner", "internal/daemon", "internal/cli"}, "the data plane can add addresses to the kernel"},
 		"internal/hook":               {[]string{"internal/daemon/reporting", "internal/monitor/dump"}, "only reporting passes the node's state to hooks"},
 		"internal/daemon/grouprunner": {[]string{"internal/daemon/reporting", "internal/daemon"}, "the API reaches a group's runner only through an interface"},
