@@ -31,7 +31,9 @@ reads keepalived's file where it is, and changes none of your files.
 With three or more machines, add --keep-vrrp on all but the last one. Without it, the
 command keeps VRRP on if it finds a further keepalived, and prints the line for that one.
 
-To go back, run "raftvip migrate --undo" on one machine after the other.`,
+To go back, run "raftvip migrate --undo" on one machine after the other.
+
+In both directions, a move that runs a master hook needs --allow-move.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			switch s := g.settings(); {
