@@ -170,11 +170,12 @@ func (m *siteMachine) HearMaster(ctx context.Context, _ []*config.Instance, igno
 }
 
 func (m *siteMachine) Listen(ctx context.Context, instances []*config.Instance, heard func(Packet)) error {
-	// The command asks for the addresses meanwhile, so only that goroutine may hold an election.
-	if master := m.site.master; master != nil {
-		heard(advertOf(m.t, instances[0], master.address(), master == m))
+	for pause := poll / 2; wait.Sleep(ctx, pause) == nil; pause = poll { // the command reads the site at each whole poll
+		m.site.elect()
+		if master := m.site.master; master != nil {
+			heard(advertOf(m.t, instances[0], master.address(), master == m))
+		}
 	}
-	<-ctx.Done()
 	return nil
 }
 
