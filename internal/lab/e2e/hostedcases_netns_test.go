@@ -37,8 +37,9 @@ func TestHostedRecipeFromKeepalived(t *testing.T) {
 	s.survivesPowerLoss(s.lb1, s.lb2)
 	s.boot(0)
 	s.awaitHealthyPair()
-	s.run(s.lb2, "raftvip migrate --undo")
-	s.run(s.lb1, "raftvip migrate --undo")
+	// lb1 may not have its address back yet, and its keepalived then preempts.
+	s.run(s.lb2, "raftvip migrate --undo --allow-move")
+	s.run(s.lb1, "raftvip migrate --undo --allow-move")
 	s.survivesPowerLoss(s.lb1, s.lb2)
 }
 
