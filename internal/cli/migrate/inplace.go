@@ -307,7 +307,7 @@ func (m *Migration) kill(masters []string, lasting []int) error {
 		return err
 	}
 	for _, h := range legacy.Hooks {
-		m.tell(notice{loss: fmt.Sprintf("%s: a hook still ran (process %d), and ends with keepalived; raftvip runs it again", h.Lines[0], h.PID)})
+		m.tell(notice{loss: fmt.Sprintf("%s: a hook still ran (process %d), and ends with keepalived; raftvip runs it again when its children have ended too", h.Lines[0], h.PID)})
 	}
 	return m.removePIDFiles(pids)
 }
