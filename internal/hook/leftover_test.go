@@ -86,13 +86,16 @@ func TestNextDaemonWaitsForACommandThatWasLeftRunning(t *testing.T) {
 	}{
 		"it ends":      {ends: true, want: "5.1s A backup"},
 		"it hangs":     {want: "48s A backup"},
-		"hook_timeout": {timeout: 20 * time.Second, killed: true, want: "8s A backup"},
+		"hook_timeout": {timeout: 20 * time.Second, killed: true, want: "10s A backup"},
 	} {
-		process := exec.Command("cat")
+		process := exec.Command("sh", "-c", "trap '' TERM; echo; exec cat")
 		process.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 		stdin, err := process.StdinPipe()
 		testutil.Must(t, err)
-		testutil.Must(t, process.Start())
+		stdout, err := process.StdoutPipe()
+		testutil.Must(t, errors.Join(err, process.Start()))
+		_, err = stdout.Read(make([]byte, 1))
+		testutil.Must(t, err)
 		end := sync.OnceValue(func() error { return errors.Join(stdin.Close(), process.Wait()) })
 		limited := func(file *config.Config) { file.Raft.HookTimeout = c.timeout }
 		t.Run(name, func(t *testing.T) {

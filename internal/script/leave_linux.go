@@ -41,12 +41,22 @@ func (l Leftover) Runs() bool {
 	return now != nil && *now == l
 }
 
-// Kill ends the command's process group, unless the command has ended.
+// Kill ends the command's process group as a timeout does, unless the command has ended.
 func (l Leftover) Kill() error {
 	if !l.Runs() {
 		return nil
 	}
-	return syscall.Kill(-l.PID, syscall.SIGKILL)
+	err := syscall.Kill(-l.PID, syscall.SIGTERM)
+	for began := time.Now(); err == nil && l.Runs() && time.Since(began) < KillGrace; {
+		time.Sleep(serviceRetry)
+	}
+	if err == nil {
+		err = syscall.Kill(-l.PID, syscall.SIGKILL)
+	}
+	if errors.Is(err, syscall.ESRCH) {
+		return nil
+	}
+	return err
 }
 
 func setOutlives(cmd *exec.Cmd, outlives bool) {

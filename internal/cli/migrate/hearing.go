@@ -91,16 +91,23 @@ func difference(in *config.Instance, p Packet) string {
 	switch {
 	case drop != vrrpcompat.DropNone:
 		return dropText(e, p, drop)
-	case a.Interval > time.Duration(in.VRRP.DownTimerAdverts)*in.AdvertInt:
+	case a.Interval >= time.Duration(in.VRRP.DownTimerAdverts)*in.AdvertInt+vrrpcompat.SkewTime(e.Version, uint8(in.Priority), in.AdvertInt):
 		// Version 3 adopts the master's interval, but a starting router would take over before it has heard that.
-		return dropText(e, p, vrrpcompat.DropInterval)
+		return dropText(e, p, vrrpcompat.DropInterval) + ", which a start would not wait for; write the master's value here"
 	case p.Sent && len(e.Peers) > 0 && !isPeer:
 		return fmt.Sprintf("goes to %s, which unicast_peer lacks", p.Destination)
-	case p.Sent && slices.Contains(e.Mismatches(a), vrrpcompat.MismatchAddresses):
+	case p.Sent && slices.Contains(e.Mismatches(a), vrrpcompat.MismatchAddresses) && !cutShort(p, e.Addresses.Addresses):
 		// raftvip accepts another list, but keepalived up to 2.3.2 would drop raftvip's advertisements.
 		return dropText(e, p, vrrpcompat.DropAddressList)
 	}
 	return ""
+}
+
+// cutShort reports whether a packet has as many of the first addresses as may fit. keepalived leaves out the rest.
+func cutShort(p Packet, filed []netip.Addr) bool {
+	const fullAt = 1200 // bytes; no link of IPv6 is much smaller
+	listed := p.listed()
+	return len(p.Payload) >= fullAt && len(listed) < len(filed) && slices.Equal(listed, filed[:len(listed)])
 }
 
 // dropText names the setting for which an advertisement is dropped. It never has a password.
@@ -185,7 +192,8 @@ func preempting(c *config.Config, masters map[string]master, checks []check.Inst
 	outranks := func(in *config.Instance) bool {
 		sender, heard := masters[in.Name]
 		r := reports[in.Name]
-		return heard && !in.NoPreempt && len(r.Faults) == 0 && r.Effective > sender.priority
+		preemptsAtOnce := !in.NoPreempt && in.PreemptDelay == 0
+		return heard && preemptsAtOnce && len(r.Faults) == 0 && r.Effective > sender.priority
 	}
 	for _, in := range c.Instances {
 		holdsBack := func(o *config.Instance) bool {

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"bytes"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -23,6 +24,13 @@ func TestAdvertisementIsComparedWithTheFile(t *testing.T) {
 	six := edited("192.0.2.10/24", "2001:db8::10/64")
 	linkLocal := edited("192.0.2.10/24", "fe80::10/64")
 	twoAddresses := instanceWith("virtual_ipaddress {\n192.0.2.20/24\n}")
+	many := func(n int) string {
+		var lines strings.Builder
+		for i := range n {
+			fmt.Fprintf(&lines, "\n2001:db8::%d/128\n", i+1)
+		}
+		return edited("192.0.2.10/24", lines.String())
+	}
 	for name, c := range map[string]struct {
 		running, file string
 		own           bool
@@ -40,7 +48,10 @@ func TestAdvertisementIsComparedWithTheFile(t *testing.T) {
 		"the version":                   {running: instance, file: instanceWith("version 3"), want: "has version 2, and the file has 3"},
 		"the interval":                  {running: instance, file: instanceWith("advert_int 2"), want: "has advert_int 1, and the file has 2"},
 		"an interval that is adopted":   {running: instanceWith("version 3\nadvert_int 3"), file: instanceWith("version 3"), want: accepted},
-		"an interval that is outwaited": {running: instanceWith("version 3\nadvert_int 4"), file: instanceWith("version 3"), want: "has advert_int 4, and the file has 1"},
+		"an interval that is outwaited": {running: instanceWith("version 3\nadvert_int 4"), file: instanceWith("version 3"), want: "has advert_int 4, and the file has 1, which a start would not wait for; write the master's value here"},
+		"an interval within the skew":   {running: instanceWith("version 3"), file: instanceWith("version 3\nadvert_int 0.3"), want: accepted},
+		"more addresses than fit":       {running: many(89), file: many(100), own: true, want: accepted},
+		"fewer addresses than fit":      {running: many(20), file: many(21), own: true, want: "lacks the file's address 2001:db8::21"},
 		"the checksum":                  {running: instanceWith("version 3"), file: instanceWith("version 3\nv3_checksum_as_v2"), want: "has the other form of checksum (v3_checksum_as_v2)"},
 		"the only address":              {running: instance, file: edited(".10/", ".99/"), want: "has the address 192.0.2.10, which virtual_ipaddress lacks"},
 		"a further address":             {running: instance, file: twoAddresses, want: accepted},
@@ -118,6 +129,7 @@ func TestPreemptionNeedsABetterPriorityInTheWholeGroup(t *testing.T) {
 		"equal":          {file: instance, v: check.InstanceReport{Effective: 100}},
 		"lowered":        {file: instanceWith("priority 150"), v: check.InstanceReport{Base: 150, Effective: 90}},
 		"nopreempt":      {file: instanceWith("nopreempt"), v: check.InstanceReport{Effective: 150}},
+		"preempt_delay":  {file: instanceWith("preempt_delay 300"), v: check.InstanceReport{Effective: 150}},
 		"in fault":       {file: instance, v: check.InstanceReport{Effective: 150, Faults: []string{"down"}}},
 		"half a group":   {file: group + instance + second, v: check.InstanceReport{Effective: 150}, w: check.InstanceReport{Effective: 50}},
 		"a whole group":  {file: group + instance + second, v: check.InstanceReport{Effective: 150}, w: check.InstanceReport{Effective: 150}, want: true},

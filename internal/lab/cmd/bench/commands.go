@@ -85,7 +85,7 @@ func timeCommands(ctx context.Context, machines []*netlab.Machine, enter func(la
 
 	began = time.Now()
 	for _, m := range []*netlab.Machine{standby, owner} {
-		if _, err := m.Must(ctx, "raftvip migrate --undo"); err != nil {
+		if _, err := m.Must(ctx, "raftvip migrate --undo --allow-move"); err != nil {
 			return err
 		}
 	}
