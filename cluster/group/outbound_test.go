@@ -121,6 +121,10 @@ func serveOne(conn net.Conn) {
 
 // TestRequestTimeoutFollowsTheHeartbeatTimeout: also after a change of the timeout.
 func TestRequestTimeoutFollowsTheHeartbeatTimeout(t *testing.T) {
+	testutil.Synctest(t, requestTimeoutFollows)
+}
+
+func requestTimeoutFollows(t *testing.T) {
 	var dialled time.Duration
 	o := newOutbound(func(ctx context.Context, _, _ string) (net.Conn, error) {
 		deadline, _ := ctx.Deadline()
@@ -133,11 +137,9 @@ func TestRequestTimeoutFollowsTheHeartbeatTimeout(t *testing.T) {
 		{10 * time.Second, 20 * time.Second},
 	} {
 		o.Retime(c.heartbeat)
-		testutil.Synctest(t, func(t *testing.T) {
-			if err := o.RequestVote("b", "b:1", &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}); !errors.Is(err, net.ErrClosed) || dialled != c.want {
-				t.Errorf("%v: dials for %v, want %v (%v)", c.heartbeat, dialled, c.want, err)
-			}
-		})
+		if err := o.RequestVote("b", "b:1", &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}); !errors.Is(err, net.ErrClosed) || dialled != c.want {
+			t.Errorf("%v: dials for %v, want %v (%v)", c.heartbeat, dialled, c.want, err)
+		}
 	}
 	// A node that takes requests and is silent.
 	near, far := net.Pipe()
