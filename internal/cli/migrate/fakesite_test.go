@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -32,6 +33,8 @@ type fakeSite struct {
 	machines []*siteMachine
 	// noPreempt keeps a master until a cluster takes over for a joining machine.
 	noPreempt bool
+	// electing orders the command and its listener, which both bring master up to date.
+	electing sync.Mutex
 	// master is the VRRP master, or nil. vacantSince is when the last one fell silent.
 	master      *siteMachine
 	vacantSince time.Time
@@ -120,8 +123,10 @@ func (m *siteMachine) takesOver() bool {
 	return m.owns() && m.cluster.vrrp && slices.ContainsFunc(m.cluster.members, func(o *siteMachine) bool { return !o.votes && !o.drained })
 }
 
-// elect brings the VRRP master up to date.
-func (s *fakeSite) elect() {
+// elect brings the VRRP master up to date, and returns it.
+func (s *fakeSite) elect() *siteMachine {
+	s.electing.Lock()
+	defer s.electing.Unlock()
 	routers := slices.DeleteFunc(slices.Clone(s.machines), func(m *siteMachine) bool { return !m.speaksVRRP() })
 	if old := s.master; old != nil && !old.speaksVRRP() {
 		s.master, s.vacantSince = nil, time.Now()
@@ -141,11 +146,11 @@ func (s *fakeSite) elect() {
 			m.heard = s.master
 		}
 	}
+	return s.master
 }
 
 func (m *siteMachine) answers() bool {
-	m.site.elect()
-	return m.site.master == m || m.owns() && !m.cluster.vrrp
+	return m.site.elect() == m || m.owns() && !m.cluster.vrrp
 }
 
 func (m *siteMachine) Addresses() ([]netip.Addr, error) {
@@ -161,8 +166,7 @@ func (m *siteMachine) Answered(context.Context, string, netip.Addr) (bool, error
 
 func (m *siteMachine) HearMaster(ctx context.Context, _ []*config.Instance, ignore func(netip.Addr) bool) (netip.Addr, error) {
 	for wait.Sleep(ctx, poll) == nil {
-		m.site.elect()
-		if master := m.site.master; master != nil && !m.site.deaf && !ignore(master.address()) {
+		if master := m.site.elect(); master != nil && !m.site.deaf && !ignore(master.address()) {
 			return master.address(), nil
 		}
 	}
@@ -171,8 +175,7 @@ func (m *siteMachine) HearMaster(ctx context.Context, _ []*config.Instance, igno
 
 func (m *siteMachine) Listen(ctx context.Context, instances []*config.Instance, heard func(Packet)) error {
 	for pause := poll / 2; wait.Sleep(ctx, pause) == nil; pause = poll { // the command reads the site at each whole poll
-		m.site.elect()
-		if master := m.site.master; master != nil {
+		if master := m.site.elect(); master != nil {
 			heard(advertOf(m.t, instances[0], master.address(), master == m))
 		}
 	}
