@@ -89,23 +89,18 @@ func TestConnectionsGuideHAProxy(t *testing.T) {
 		if server := get[string](t)(client.get()); server != m.Name {
 			t.Fatalf("%s answers before the upgrade of %s", server, m.Name)
 		}
-		drained := make(chan error, 1)
-		go func() {
-			_, err := m.Must(f.ctx, steps[0].line)
-			drained <- err
-		}()
-		f.eventually("an answer of "+other, func() error {
-			if server := get[string](t)(client.get()); server != other {
-				return errors.New(server + " answers")
-			}
-			return nil
-		})
-		must(t, <-drained)
+		g.enter(m, steps[0])
+		if server := get[string](t)(client.get()); server != m.Name {
+			t.Errorf("%s answers on a connection that drains on %s", server, m.Name)
+		}
 		for _, step := range steps[1:] {
 			g.enter(m, step)
-			if server := get[string](t)(client.get()); server != other {
-				t.Errorf("%s answers after %s", server, step.line)
-			}
+			f.eventually("an answer of "+other, func() error {
+				if server := get[string](t)(client.get()); server != other {
+					return errors.New(server + " answers")
+				}
+				return nil
+			})
 		}
 	}
 }
