@@ -124,7 +124,8 @@ func checkNodes(w io.Writer, g *globals, paths, ids []string, strict bool) error
 		printLines(w, "warning: ", r.Together)
 	})
 	warns := len(r.Together) > 0 || slices.ContainsFunc(r.Files, checkResult.warns)
-	if err == nil && (!usable || strict && warns) {
+	fails := !usable || strict && warns
+	if err == nil && fails {
 		return quietError{exitError}
 	}
 	return err

@@ -71,7 +71,8 @@ func shares(in *config.Instance, p Packet, listed []netip.Addr) bool {
 
 // claims reports whether the sender of a packet is a master of an instance's addresses, whatever its other settings are.
 func claims(in *config.Instance, p Packet) bool {
-	return !p.resigns() && (shares(in, p, p.listed()) || sameRouter(in, p) && p.addressless())
+	isAboutIt := shares(in, p, p.listed()) || sameRouter(in, p) && p.addressless()
+	return isAboutIt && !p.resigns()
 }
 
 // difference says why the file cannot continue from an advertisement, or returns "". The advertisement is the subject of the text.
@@ -175,7 +176,8 @@ func (h hearing) awaited(instances []*config.Instance, elapsed time.Duration, ne
 	for _, in := range instances {
 		sender, heard := h[in.Name]
 		masterDown := time.Duration(in.VRRP.DownTimerAdverts+1) * in.AdvertInt
-		if !sender.accepted() && (elapsed < masterDown || !heard && needsMaster(in)) {
+		mayStillCome := elapsed < masterDown || !heard && needsMaster(in)
+		if mayStillCome && !sender.accepted() {
 			return in
 		}
 	}
@@ -193,7 +195,8 @@ func preempting(c *config.Config, masters map[string]master, checks []check.Inst
 		sender, heard := masters[in.Name]
 		r := reports[in.Name]
 		preemptsAtOnce := !in.NoPreempt && in.PreemptDelay == 0
-		return heard && preemptsAtOnce && len(r.Faults) == 0 && r.Effective > sender.priority
+		isBetter := len(r.Faults) == 0 && r.Effective > sender.priority
+		return heard && preemptsAtOnce && isBetter
 	}
 	for _, in := range c.Instances {
 		holdsBack := func(o *config.Instance) bool {
